@@ -114,7 +114,7 @@ impl Link {
         }
         self.pings = None;
         let stream = self.shared.stream.detach().await?;
-        let assembler = self.assembler.replace(FrameAssembler::new(MESSAGE_BYTES_MAX));
+        let assembler = self.take_assembler();
         Ok(DetachedLink {
             stream,
             version: self.version,
@@ -151,19 +151,17 @@ impl Link {
             if let Some(message) = self.received.borrow_mut().pop_front() {
                 return Ok(message);
             }
-            let mut keep = |frame: Bytes| {
+            let keep = |frame: Bytes| {
                 if !frame.is_empty() {
                     self.received.borrow_mut().push_back(frame);
                 }
             };
-            let mut pushed = Ok(());
-            let push = |bytes: &[u8]| {
-                pushed = pushed.and_then(|()| self.assembler.borrow_mut().push(bytes, &mut keep));
-            };
+            let mut lent = LentAssembler { assembler: self.take_assembler(), link: self };
             self.shared.silent_intervals.set(Some(0));
-            let read = self.shared.stream.read_with(push).await;
+            let read = self.shared.stream.read_frames(&mut lent.assembler, keep).await;
             self.shared.silent_intervals.set(None);
-            if read.map_err(|error| self.shared.cause(error))? == 0 {
+            let (len, pushed) = read.map_err(|error| self.shared.cause(error))?;
+            if len == 0 {
                 let closed = "the peer closed the connection";
                 return Err(self
                     .shared
@@ -171,6 +169,22 @@ impl Link {
             }
             pushed.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
         }
+    }
+
+    fn take_assembler(&self) -> FrameAssembler {
+        self.assembler.replace(FrameAssembler::new(MESSAGE_BYTES_MAX))
+    }
+}
+
+/// A link's assembler during a read. It returns to the link also if the read is cancelled.
+struct LentAssembler<'a> {
+    assembler: FrameAssembler,
+    link: &'a Link,
+}
+
+impl Drop for LentAssembler<'_> {
+    fn drop(&mut self) {
+        std::mem::swap(&mut self.assembler, &mut self.link.assembler.borrow_mut());
     }
 }
 

@@ -5,7 +5,7 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::ops::Deref;
+use std::ops::{Deref, DerefMut};
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 
@@ -209,6 +209,16 @@ impl Deref for Chunk {
 
     fn deref(&self) -> &[u8] {
         match &self.0 {
+            ChunkSide::Uring(chunk) => chunk,
+            ChunkSide::Epoll(chunk) => chunk,
+            ChunkSide::Sim(bytes) => bytes,
+        }
+    }
+}
+
+impl DerefMut for Chunk {
+    fn deref_mut(&mut self) -> &mut [u8] {
+        match &mut self.0 {
             ChunkSide::Uring(chunk) => chunk,
             ChunkSide::Epoll(chunk) => chunk,
             ChunkSide::Sim(bytes) => bytes,

@@ -4,7 +4,7 @@
 //! After a cancelled write the stream is unusable.
 
 use std::cell::{Cell, RefCell};
-use std::io::{self, BufRead, IoSlice, Write};
+use std::io::{self, IoSlice};
 use std::net::SocketAddr;
 use std::ops::Deref;
 use std::rc::Rc;
@@ -13,35 +13,34 @@ use std::time::Duration;
 use bytes::Bytes;
 use ringlane_reactor::{Instant, Part, Reactor, Stream as Socket};
 use ringlane_wire::frame::{FrameAssembler, FrameError};
-use rustls::Connection;
 
 use crate::diagnosis::explain;
 use crate::error::Error;
+use crate::tls::Session;
 
 /// Plaintext encrypted for one send. It bounds what a slow reader pins, and stays in the L2 cache.
 const SEND_BYTES: usize = 256 << 10;
 
-/// The largest plaintext of a TLS record, and an upper bound of what encryption adds to it.
-const RECORD_BYTES: usize = 16 << 10;
-const RECORD_OVERHEAD_BYTES: usize = 32;
-
 /// The rest of a frame is received straight into its buffer if this much is missing.
 const DIRECT_BYTES_MIN: usize = 32 << 10;
 const DIRECT_BYTES_MAX: usize = 1 << 20;
+/// Over TLS it is received in pieces of at most this size, which hold whole records. Most records
+/// straddle two of the shard's receive buffers, and have to be copied together.
+const DIRECT_RECORDS_BYTES_MAX: usize = 128 << 10;
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// A connection. Clones share it. It closes with the last of them, or with [`Stream::shutdown`].
 #[derive(Clone)]
 pub struct Stream {
     socket: Socket,
-    tls: Option<Rc<Session>>,
+    tls: Option<Rc<Tls>>,
     pub(crate) reauthenticate_at: Option<Instant>,
 }
 
-struct Session {
+struct Tls {
     /// `None` once the stream is detached.
-    connection: RefCell<Option<Box<Connection>>>,
-    /// Received together with the end of the handshake, and not yet decrypted.
+    session: RefCell<Option<Box<Session>>>,
+    /// Plaintext that was received together with the end of the handshake.
     early: Cell<Vec<u8>>,
     is_writing: Cell<bool>,
 }
@@ -50,7 +49,7 @@ struct Session {
 #[must_use = "no shard serves the connection until it is attached"]
 pub struct DetachedStream {
     socket: ringlane_reactor::DetachedStream,
-    tls: Option<(Box<Connection>, Vec<u8>)>,
+    tls: Option<(Box<Session>, Vec<u8>)>,
     reauthenticate_at: Option<Instant>,
 }
 
@@ -62,7 +61,7 @@ impl DetachedStream {
     pub fn attach(self, reactor: &Reactor) -> io::Result<Stream> {
         let socket = reactor.attach(self.socket)?;
         let stream = match self.tls {
-            Some((connection, early)) => Stream::encrypted(socket, connection, early),
+            Some((session, early)) => Stream::encrypted(socket, session, early),
             None => socket.into(),
         };
         Ok(Stream { reauthenticate_at: self.reauthenticate_at, ..stream })
@@ -76,10 +75,10 @@ impl From<Socket> for Stream {
 }
 
 impl Stream {
-    pub(crate) fn encrypted(socket: Socket, connection: Box<Connection>, early: Vec<u8>) -> Self {
-        let (connection, early) = (RefCell::new(Some(connection)), Cell::new(early));
-        let session = Session { connection, early, is_writing: Cell::new(false) };
-        Self { tls: Some(Rc::new(session)), ..socket.into() }
+    pub(crate) fn encrypted(socket: Socket, session: Box<Session>, early: Vec<u8>) -> Self {
+        let (session, early) = (RefCell::new(Some(session)), Cell::new(early));
+        let tls = Tls { session, early, is_writing: Cell::new(false) };
+        Self { tls: Some(Rc::new(tls)), ..socket.into() }
     }
 
     /// Like [`Socket::detach`]. The TLS session goes with the connection.
@@ -88,8 +87,8 @@ impl Stream {
     /// As [`Socket::detach`].
     pub async fn detach(&self) -> io::Result<DetachedStream> {
         let socket = self.socket.detach().await?;
-        let take = |tls: &Rc<Session>| {
-            tls.connection.take().map(|it| (it, tls.early.take())).ok_or_else(detached)
+        let take = |tls: &Rc<Tls>| {
+            tls.session.take().map(|it| (it, tls.early.take())).ok_or_else(detached)
         };
         let tls = self.tls.as_ref().map(take).transpose()?;
         Ok(DetachedStream { socket, tls, reauthenticate_at: self.reauthenticate_at })
@@ -122,18 +121,31 @@ impl Stream {
     /// As recv(2); `PermissionDenied` with an [`Error::Tls`] if the peer rejected this side's
     /// certificate, which a TLS 1.3 client learns only here.
     pub async fn read_with(&self, mut sink: impl FnMut(&[u8])) -> io::Result<usize> {
-        if let Some(tls) = &self.tls
-            && let Some(len) = tls.decrypt(&tls.early.take(), &mut sink)?
-        {
-            return Ok(len);
+        self.read_expecting(0, &mut sink).await
+    }
+
+    /// Like [`Stream::read_with`], where the peer is in the middle of sending `expected` bytes.
+    async fn read_expecting(
+        &self,
+        expected: usize,
+        sink: &mut impl FnMut(&[u8]),
+    ) -> io::Result<usize> {
+        if let Some(tls) = &self.tls {
+            let mut len = tls.decrypt(&mut [], sink)?;
+            if len.is_none() && expected >= DIRECT_BYTES_MIN {
+                len = Box::pin(tls.read_records(&self.socket, expected, sink)).await?;
+            }
+            if let Some(len) = len {
+                return Ok(len);
+            }
         }
         loop {
-            let chunk = self.socket.read().await?;
+            let mut chunk = self.socket.read().await?;
             let Some(tls) = self.tls.as_ref().filter(|_| !chunk.is_empty()) else {
                 sink(&chunk);
                 return Ok(chunk.len());
             };
-            if let Some(len) = tls.decrypt(&chunk, &mut sink)? {
+            if let Some(len) = tls.decrypt(&mut chunk, sink)? {
                 return Ok(len);
             }
         }
@@ -156,9 +168,10 @@ impl Stream {
         {
             return Ok((len, assembler.push(&[], &mut out)));
         }
-        let mut framed = Ok(());
-        let push = |bytes: &[u8]| framed = framed.and_then(|()| assembler.push(bytes, &mut out));
-        let len = self.read_with(push).await?;
+        let (expected, mut framed) = (assembler.unfilled().map_or(0, |(_, room)| room), Ok(()));
+        let mut push =
+            |bytes: &[u8]| framed = framed.and_then(|()| assembler.push(bytes, &mut out));
+        let len = self.read_expecting(expected, &mut push).await?;
         Ok((len, framed))
     }
 
@@ -230,9 +243,9 @@ impl Stream {
     pub async fn close(&self, reactor: &Reactor) {
         if let Some(tls) = self.tls.as_ref().filter(|tls| !tls.is_writing.replace(true)) {
             let mut alert = Vec::new();
-            if let Some(connection) = tls.connection.borrow_mut().as_mut() {
-                connection.send_close_notify();
-                take_records(connection, &mut alert);
+            if let Some(session) = tls.session.borrow_mut().as_mut() {
+                session.close();
+                alert = session.take_records();
             }
             // The peer may be gone already.
             let _ = reactor.timeout(CLOSE_TIMEOUT, self.socket.write_all(vec![alert.into()])).await;
@@ -251,77 +264,65 @@ impl Stream {
     }
 }
 
-impl Session {
+impl Tls {
+    /// Receives records into a buffer of their own. Returns the length of their plaintext, or
+    /// `None` if the next bytes are in a chunk.
+    async fn read_records(
+        &self,
+        socket: &Socket,
+        expected: usize,
+        sink: &mut dyn FnMut(&[u8]),
+    ) -> io::Result<Option<usize>> {
+        // With room for the records' headers and tags.
+        let max = (expected + expected / 32).min(DIRECT_RECORDS_BYTES_MAX);
+        let mut records = Vec::with_capacity(max);
+        while let Some(received) = socket.read_into(&mut records, max).await? {
+            if let Some(len) = self.decrypt(&mut records, sink)?.or((received == 0).then_some(0)) {
+                return Ok(Some(len));
+            }
+            records.clear();
+        }
+        Ok(None)
+    }
+
     /// Consumes `received`. Returns the length of the plaintext, or `None` if more has to arrive.
     fn decrypt(
         &self,
-        mut received: &[u8],
+        received: &mut [u8],
         sink: &mut dyn FnMut(&[u8]),
     ) -> io::Result<Option<usize>> {
-        let mut connection = self.connection.borrow_mut();
-        let connection = connection.as_mut().ok_or_else(detached)?;
-        let mut total = 0;
-        loop {
-            let mut reader = connection.reader();
-            while let Ok(plaintext) = reader.fill_buf() {
-                let len = plaintext.len();
-                if len == 0 {
-                    return Ok(Some(total));
-                }
-                sink(plaintext);
-                reader.consume(len);
-                total += len;
-            }
-            if received.is_empty() {
-                return Ok((total > 0).then_some(total));
-            }
-            connection.read_tls(&mut received)?;
-            connection.process_new_packets().map_err(|error| match error {
-                rustls::Error::AlertReceived(_) => Error::Tls(explain(&error)).into(),
-                _ => io::Error::new(io::ErrorKind::InvalidData, error),
-            })?;
+        let mut session = self.session.borrow_mut();
+        let session = session.as_mut().ok_or_else(detached)?;
+        let (early, mut total) = (self.early.take(), 0);
+        let mut count = |plaintext: &[u8]| {
+            total += plaintext.len();
+            sink(plaintext);
+        };
+        if !early.is_empty() {
+            count(&early);
         }
+        session.decrypt(received, &mut count).map_err(failed)?;
+        Ok((total > 0 || session.is_peer_closed()).then_some(total))
     }
 
-    /// Takes `len` bytes off `slices`, and returns their records. Small slices share a record.
-    fn encrypt(&self, slices: &mut &mut [IoSlice<'_>], mut len: usize) -> io::Result<Vec<u8>> {
-        let mut connection = self.connection.borrow_mut();
-        let connection = connection.as_mut().ok_or_else(detached)?;
-        let overhead = len.div_ceil(RECORD_BYTES) * RECORD_OVERHEAD_BYTES;
-        let mut records = Vec::with_capacity(len + overhead);
-        take_records(connection, &mut records);
-        while len > 0 {
-            // One record at a time, so that rustls reuses one buffer that is in the L1 cache.
-            let limit = len.min(RECORD_BYTES);
-            connection.set_buffer_limit(Some(limit));
-            let mut covered = 0;
-            let is_needed = |slice: &&IoSlice<'_>| {
-                covered += slice.len();
-                covered - slice.len() < limit
-            };
-            let count = slices.iter().take_while(is_needed).count();
-            let taken = connection.writer().write_vectored(&slices[..count])?;
-            // A pending key update counts against the limit, and may use it up.
-            if taken == 0 && !connection.wants_write() {
-                return Err(io::ErrorKind::WriteZero.into());
-            }
-            IoSlice::advance_slices(slices, taken);
-            take_records(connection, &mut records);
-            len -= taken;
-        }
-        Ok(records)
+    /// Takes `len` bytes off `slices`, and returns their records.
+    fn encrypt(&self, slices: &mut &mut [IoSlice<'_>], len: usize) -> io::Result<Vec<u8>> {
+        let mut session = self.session.borrow_mut();
+        let session = session.as_mut().ok_or_else(detached)?;
+        session.encrypt(slices, len).map_err(failed)?;
+        Ok(session.take_records())
+    }
+}
+
+fn failed(error: rustls::Error) -> io::Error {
+    match error {
+        rustls::Error::AlertReceived(_) => Error::Tls(explain(&error)).into(),
+        _ => io::Error::new(io::ErrorKind::InvalidData, error),
     }
 }
 
 fn detached() -> io::Error {
     io::ErrorKind::ConnectionAborted.into()
-}
-
-/// Moves what rustls wants to send to the end of `records`.
-pub(crate) fn take_records(connection: &mut Connection, records: &mut Vec<u8>) {
-    while connection.wants_write() {
-        connection.write_tls(records).expect("writing to a vector cannot fail");
-    }
 }
 
 /// Received bytes. May hold one of the shard's receive buffers until it is dropped.

@@ -4,7 +4,6 @@
 use std::cell::Cell;
 use std::io;
 use std::ptr::NonNull;
-use std::slice;
 use std::sync::atomic::{AtomicU16, Ordering};
 
 use io_uring::Submitter;
@@ -95,15 +94,13 @@ impl Buffers {
         self.free.get() < self.count.div_ceil(2)
     }
 
-    /// The first `len` bytes of buffer `id`, which the caller must hold.
-    pub(super) fn bytes(&self, id: u16, len: usize) -> &[u8] {
+    /// Returns the first `len` bytes of buffer `id`. The kernel does not touch a buffer between the
+    /// completion that names it and [`Buffers::give_back`].
+    pub(super) fn bytes(&self, id: u16, len: usize) -> NonNull<[u8]> {
         assert!(usize::from(id) < self.count && len <= self.buffer_bytes, "one of our buffers");
-        // SAFETY: within the mapping. The kernel does not write to a buffer between the completion that names it and
-        // `give_back`, which its one holder calls when it lets go.
-        unsafe {
-            let start = self.memory.start.as_ptr().add(usize::from(id) * self.buffer_bytes);
-            slice::from_raw_parts(start, len)
-        }
+        // SAFETY: within the mapping.
+        let start = unsafe { self.memory.start.add(usize::from(id) * self.buffer_bytes) };
+        NonNull::slice_from_raw_parts(start, len)
     }
 
     /// Lets the kernel take buffer `id` again.

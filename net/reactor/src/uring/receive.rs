@@ -9,7 +9,7 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;
-use std::ops::Deref;
+use std::ops::{Deref, DerefMut};
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::rc::{Rc, Weak};
 use std::task::{Context, Poll, Waker};
@@ -43,7 +43,18 @@ impl Deref for Chunk {
 
     fn deref(&self) -> &[u8] {
         match &self.0 {
-            Bytes::Buffer { buffers, id, len } => buffers.bytes(*id, *len),
+            // SAFETY: this chunk is the buffer's only holder until it is dropped.
+            Bytes::Buffer { buffers, id, len } => unsafe { buffers.bytes(*id, *len).as_ref() },
+            Bytes::Copied(bytes) => bytes,
+        }
+    }
+}
+
+impl DerefMut for Chunk {
+    fn deref_mut(&mut self) -> &mut [u8] {
+        match &mut self.0 {
+            // SAFETY: this chunk is the buffer's only holder, and is borrowed exclusively.
+            Bytes::Buffer { buffers, id, len } => unsafe { buffers.bytes(*id, *len).as_mut() },
             Bytes::Copied(bytes) => bytes,
         }
     }

@@ -69,17 +69,17 @@ impl Acceptor {
         deadline: &'a mut Instant,
     ) -> LocalFuture<'a, Result<Accepted, Error>> {
         Box::pin(async move {
-            let connection = Box::new(self.context().server_connection(reactor.wall_clock_ms())?);
-            let (connection, early) =
-                complete(reactor, &socket, connection, received, &self.turns, deadline).await?;
+            let session = self.context().server_session(reactor.wall_clock_ms())?;
+            let (session, early) =
+                complete(reactor, &socket, session, received, &self.turns, deadline).await?;
             let malformed = || Error::Tls("the peer's certificate is malformed".into());
-            let subject = match connection.peer_certificates() {
+            let subject = match session.state().peer_certificates() {
                 Some([leaf, ..]) => {
                     Some(CertificateSummary::of(leaf).ok_or_else(malformed)?.subject)
                 }
                 _ => None,
             };
-            Ok(Accepted { stream: Stream::encrypted(socket, connection, early), subject })
+            Ok(Accepted { stream: Stream::encrypted(socket, session, early), subject })
         })
     }
 }

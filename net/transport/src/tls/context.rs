@@ -8,18 +8,16 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use ringlane_reactor::Reactor;
-use rustls::client::Resumption;
 use rustls::client::danger::ServerCertVerifier;
+use rustls::client::{Resumption, UnbufferedClientConnection};
 use rustls::pki_types::{ServerName, UnixTime};
-use rustls::server::NoServerSessionStorage;
 use rustls::server::danger::ClientCertVerifier;
+use rustls::server::{NoServerSessionStorage, UnbufferedServerConnection};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::time_provider::TimeProvider;
-use rustls::{
-    ClientConfig, ClientConnection, ConfigBuilder, Connection, ServerConfig, ServerConnection,
-    WantsVerifier,
-};
+use rustls::{ClientConfig, ConfigBuilder, ServerConfig, WantsVerifier};
 
+use super::session::{Connection, Session};
 use super::settings::{self, ClientAuth};
 use super::verifier::Verifier;
 use crate::certificate::CertificateSummary;
@@ -122,17 +120,21 @@ impl TlsContext {
         })
     }
 
-    pub(super) fn client_connection(&self, host: &str, now_ms: i64) -> Result<Connection, Error> {
+    pub(super) fn client_session(&self, host: &str, now_ms: i64) -> Result<Box<Session>, Error> {
         self.0.clock.0.store(now_ms, Ordering::Relaxed);
-        let connection = ClientConnection::new(self.0.client.clone(), server_name(host)?);
-        Ok(connection.map_err(|error| Error::Tls(explain(&error)))?.into())
+        let connection = UnbufferedClientConnection::new(self.0.client.clone(), server_name(host)?);
+        session(connection.map(Connection::Client))
     }
 
-    pub(super) fn server_connection(&self, now_ms: i64) -> Result<Connection, Error> {
+    pub(super) fn server_session(&self, now_ms: i64) -> Result<Box<Session>, Error> {
         self.0.clock.0.store(now_ms, Ordering::Relaxed);
         let config = self.0.server.clone().ok_or_else(|| Error::Settings(NO_KEY.into()))?;
-        Ok(ServerConnection::new(config).map_err(|error| Error::Tls(explain(&error)))?.into())
+        session(UnbufferedServerConnection::new(config).map(Connection::Server))
     }
+}
+
+fn session(connection: Result<Connection, rustls::Error>) -> Result<Box<Session>, Error> {
+    connection.and_then(Session::new).map_err(|error| Error::Tls(explain(&error)))
 }
 
 const NO_KEY: &str = "a TLS listener needs a key store with a private key and its certificate";

@@ -7,13 +7,13 @@ use std::task::Poll;
 use std::time::Duration;
 
 use ringlane_reactor::{Instant, Reactor, Stream as Socket};
-use rustls::Connection;
 
 use super::context::TlsContext;
+use super::session::Session;
 use super::turns::{Turn, Turns};
 use crate::diagnosis::explain;
 use crate::error::Error;
-use crate::stream::{Stream, take_records};
+use crate::stream::Stream;
 
 /// What a peer may send before its handshake is complete.
 const RECEIVED_BYTES_MAX: usize = 128 << 10;
@@ -28,10 +28,10 @@ pub(crate) async fn connect(
     host: &str,
     mut deadline: Instant,
 ) -> Result<Stream, Error> {
-    let connection = Box::new(context.client_connection(host, reactor.wall_clock_ms())?);
+    let session = context.client_session(host, reactor.wall_clock_ms())?;
     let turns = Turns::default();
-    match complete(reactor, &socket, connection, Vec::new(), &turns, &mut deadline).await {
-        Ok((connection, early)) => Ok(Stream::encrypted(socket, connection, early)),
+    match complete(reactor, &socket, session, Vec::new(), &turns, &mut deadline).await {
+        Ok((session, early)) => Ok(Stream::encrypted(socket, session, early)),
         Err(Error::Io(error)) => {
             let hint = "check that this listener uses SSL or SASL_SSL";
             let text = format!("the TLS handshake was interrupted ({error}); {hint}");
@@ -41,7 +41,7 @@ pub(crate) async fn connect(
     }
 }
 
-/// Returns the established connection, and the bytes that arrived after its handshake. `received`
+/// Returns the established session, and the plaintext that arrived with its handshake. `received`
 /// has the first bytes of the handshake, if the caller has read any.
 ///
 /// Time spent waiting for a worker moves `deadline`. Otherwise an overloaded server would begin
@@ -49,14 +49,14 @@ pub(crate) async fn connect(
 pub(super) async fn complete(
     reactor: &Reactor,
     socket: &Socket,
-    mut connection: Box<Connection>,
+    mut session: Box<Session>,
     mut received: Vec<u8>,
     turns: &Turns,
     deadline: &mut Instant,
-) -> Result<(Box<Connection>, Vec<u8>), Error> {
+) -> Result<(Box<Session>, Vec<u8>), Error> {
     let (ticket, mut total) = (turns.ticket(), 0);
-    until(reactor, *deadline, flush(socket, &mut connection)).await?;
-    while connection.is_handshaking() {
+    until(reactor, *deadline, flush(socket, &mut session)).await?;
+    loop {
         if total > RECEIVED_BYTES_MAX {
             return Err(Error::Tls(format!("the peer sent over {RECEIVED_BYTES_MAX} bytes")));
         }
@@ -70,19 +70,22 @@ pub(super) async fn complete(
             turns.wait(ticket).await
         };
         total += received.len();
-        let step = move || (process(&mut connection, &received), connection);
-        let rest;
-        (rest, connection) = reactor.compute(step).await?;
+        let mut records = std::mem::take(&mut received);
+        let step = move || (process(&mut session, &mut records), session);
+        let plaintext;
+        (plaintext, session) = reactor.compute(step).await?;
         drop(turn);
         *deadline = reactor.now() + time_left;
-        let flushed = until(reactor, *deadline, flush(socket, &mut connection)).await;
-        if rest.is_err() && matches!(*connection, Connection::Server(_)) {
+        let flushed = until(reactor, *deadline, flush(socket, &mut session)).await;
+        if plaintext.is_err() && session.is_server() {
             linger(reactor, socket).await;
         }
-        received = rest?;
+        let plaintext = plaintext?;
         flushed?;
+        if !session.state().is_handshaking() {
+            return Ok((session, plaintext));
+        }
     }
-    Ok((connection, received))
 }
 
 /// Keeps reading while it waits, so that a client that gives up costs no signature.
@@ -120,20 +123,16 @@ async fn until(
     reactor.timeout(deadline - reactor.now(), step).await.map_err(|_| io::ErrorKind::TimedOut)?
 }
 
-/// Feeds `received` to the handshake, and returns what is left over once that is complete.
-fn process(connection: &mut Connection, mut received: &[u8]) -> Result<Vec<u8>, Error> {
-    while connection.is_handshaking() && !received.is_empty() {
-        if connection.read_tls(&mut received).map_err(|error| Error::Tls(error.to_string()))? == 0 {
-            return Err(closed().into());
-        }
-        connection.process_new_packets().map_err(|error| Error::Tls(explain(&error)))?;
-    }
-    Ok(received.to_vec())
+/// Feeds `records` to the handshake, and returns the plaintext that follows its end.
+fn process(session: &mut Session, records: &mut [u8]) -> Result<Vec<u8>, Error> {
+    let mut plaintext = Vec::new();
+    let decrypted = session.decrypt(records, &mut |bytes| plaintext.extend_from_slice(bytes));
+    decrypted.map_err(|error| Error::Tls(explain(&error)))?;
+    Ok(plaintext)
 }
 
-async fn flush(socket: &Socket, connection: &mut Connection) -> io::Result<()> {
-    let mut records = Vec::new();
-    take_records(connection, &mut records);
+async fn flush(socket: &Socket, session: &mut Session) -> io::Result<()> {
+    let records = session.take_records();
     if records.is_empty() { Ok(()) } else { socket.write_all(vec![records.into()]).await }
 }
 
@@ -186,9 +185,9 @@ mod tests {
             })
         });
         reactor.sleep(SECOND / 10).await;
-        let connection = Box::new(context.client_connection("localhost", 0).unwrap());
+        let session = context.client_session("localhost", 0).unwrap();
         let deadline = &mut (began + 2 * SECOND);
-        let completed = complete(&reactor, &socket, connection, Vec::new(), &turns, deadline);
+        let completed = complete(&reactor, &socket, session, Vec::new(), &turns, deadline);
         assert!(completed.await.is_err());
         (reactor.now() - began).as_secs_f64().round() as u64
     }

@@ -3,6 +3,7 @@
 mod acceptor;
 mod context;
 mod handshake;
+mod session;
 mod settings;
 mod turns;
 mod verifier;
@@ -10,3 +11,4 @@ mod verifier;
 pub use acceptor::{Accepted, Acceptor};
 pub use context::{TlsContext, TlsRole};
 pub(crate) use handshake::connect;
+pub(crate) use session::Session;

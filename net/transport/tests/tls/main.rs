@@ -6,6 +6,7 @@ mod generated;
 mod java;
 mod pki;
 mod provider;
+mod records;
 mod stores;
 mod streams;
 mod trust;

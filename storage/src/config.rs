@@ -289,4 +289,9 @@ pub struct IoConfig {
     pub defers_journal: bool,
     /// Appends fail when less than this is free, or a fortieth of the file system if that is less.
     pub reserve_bytes: u64,
+    /// On a fast device, a journal that grows may get this many files while its size would cause
+    /// frequent checkpoints.
+    pub journal_files_max: u32,
+    /// After a reader has missed it, the cache of directly written batches may grow to this size.
+    pub direct_cache_bytes_max: u64,
 }

@@ -275,6 +275,9 @@ settings! {
     fixed journal_auto_size: bool = true, "ringlane.journal.auto.size", any,
         "Creates journal files when they are needed, and limits them to an eighth of the volume. \
          Defaults to false if the size or the number of files is set.";
+    fixed journal_max_bytes: i64 = 1024 * MIB as i64, "ringlane.journal.max.bytes", within(0, i64::MAX),
+        "With ringlane.journal.auto.size on a fast drive: the size to which a shard's journal may \
+         grow, so that checkpoints are two seconds apart.";
     fixed journal_pacing: bool = true, "ringlane.journal.pacing.enable", any,
         "Spaces small concurrent commits so that they keep a disk at most half busy.";
     fixed disk_timeout_ms: i32 = 2000, "ringlane.disk.timeout.ms", within(0, i32::MAX),
@@ -297,6 +300,10 @@ settings! {
         within(0, i64::MAX),
         "Memory for the newest directly written batches, which serves consumers and followers, per \
          shard and log directory.";
+    fixed segment_direct_max_bytes: i64 = 512 * MIB as i64, "ringlane.segment.direct.max.bytes",
+        within(0, i64::MAX),
+        "The size to which the memory of ringlane.segment.direct.bytes may grow while readers miss \
+         it. Defaults to 0 if that is set, and applies only without ringlane.log.buffer.bytes.";
     fixed scrub_bytes_per_second: i64 = 10 * MIB as i64, "ringlane.scrub.bytes.per.second", within(0, i64::MAX),
         "Maximum bytes per second that all shards together read from each device in the background \
          to find corrupt batches. 0 disables this scrubber.";

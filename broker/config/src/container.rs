@@ -53,6 +53,19 @@ impl Loaded {
                 32 * count,
                 65_536,
             ),
+            (
+                "ringlane.segment.direct.max.bytes",
+                config.segment_direct_max_bytes.unsigned_abs(),
+                if has_cache_sizes { 16 } else { 8 } * journals,
+                0,
+            ),
+            // What a journal holds may also be unwritten in the page cache.
+            (
+                "ringlane.journal.max.bytes",
+                config.journal_max_bytes.unsigned_abs(),
+                4 * journals,
+                0,
+            ),
             // An eighth, for three buffers each.
             (JOURNAL_GROUP, number(config.journal_group_bytes), 24 * journals, 65_536),
         ];

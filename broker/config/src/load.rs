@@ -126,6 +126,9 @@ fn build(all: Vec<Property>, source_warnings: Vec<String>) -> Result<Loaded, Con
         config.journal_auto_size =
             !is_given("ringlane.journal.file.bytes") && !is_given("ringlane.journal.files");
     }
+    if is_given("ringlane.segment.direct.bytes") && !is_given("ringlane.segment.direct.max.bytes") {
+        config.segment_direct_max_bytes = 0;
+    }
     if !is_given("ringlane.journal.bypass.auto") {
         config.journal_bypass_auto = !is_given("ringlane.journal.bypass.bytes");
     }

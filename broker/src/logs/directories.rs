@@ -543,19 +543,26 @@ fn take_up(
     let write_once = write_once_config(&shard.config);
     // Most of a shard's logs are in its home directory, so equal parts would go unused.
     let open_logs = OpenLogs::new(shard.descriptors.logs_of_each(shard.reactor.shard_count(), 1));
+    let files_max =
+        shard.descriptors.journal_files_of_each(shard.reactor.shard_count(), open.len());
     let logs = open.iter().map(|open| {
         let (recovered, mut config) = (open.recovered.clone(), config.clone());
+        let mut io = io_config(shard, open.index);
         if shard.config.journal_auto_size
             && let Ok(space) = shard.reactor.disk().space(&open.path)
         {
             let shards = shard.reactor.shard_count();
             config.journal =
                 journal_size::fit(config.journal, space.total_bytes, shards, largest_batch);
+            let bytes_max = shard.config.journal_max_bytes.unsigned_abs();
+            io.journal_files_max =
+                journal_size::files_max(config.journal, bytes_max, space.total_bytes, shards)
+                    .min(files_max);
         }
         let logs =
             LogManager::with_write_once(&shard.reactor, &open.path, recovered, config, write_once);
         logs.share_open_logs(&open_logs);
-        logs.set_io_config(io_config(shard, open.index));
+        logs.set_io_config(io);
         if let Ok(capacity) = u64::try_from(shard.config.log_buffer_bytes) {
             logs.borrow_memory_from(shard.logs.buffer_memory.clone(), capacity);
         }
@@ -587,6 +594,9 @@ fn io_config(shard: &Shard, directory: usize) -> IoConfig {
     let own = usize::from(shard.reactor.shard().0);
     let is_home = own % shard.config.log_directories().len() == directory;
     io.defers_journal = shard.config.journal_auto_size && own > 0 && !is_home;
+    if shard.config.log_buffer_bytes < 0 {
+        io.direct_cache_bytes_max = shard.config.segment_direct_max_bytes.unsigned_abs();
+    }
     io.reserve_bytes = shard.config.disk_reserve_bytes.unsigned_abs();
     io
 }

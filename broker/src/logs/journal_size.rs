@@ -8,6 +8,8 @@ use crate::config::{BrokerConfig, TopicConfig};
 /// All journals of a directory take at most one such part of its volume.
 const VOLUME_ONE_IN: u64 = 8;
 const FILE_BYTES_MIN: u64 = 4 << 20;
+/// The most that `ringlane.journal.files` allows.
+const FILES_MAX: u64 = 1024;
 const MIB: u64 = 1 << 20;
 
 /// Returns the largest record batch that the broker or one of the topics allows.
@@ -30,6 +32,17 @@ pub(super) fn fit(
     let least = FILE_BYTES_MIN.max((2 * largest_batch).next_multiple_of(MIB) + MIB);
     let file_bytes = (share / files / MIB * MIB).max(least).min(wanted.file_bytes);
     JournalConfig { file_bytes, files: files as u32, ..wanted }
+}
+
+/// Returns how many files a journal may have under load, if it may take `bytes_max`.
+pub(super) fn files_max(
+    journal: JournalConfig,
+    bytes_max: u64,
+    volume_bytes: u64,
+    shards: u16,
+) -> u32 {
+    let share = volume_bytes / VOLUME_ONE_IN / u64::from(shards);
+    (share.min(bytes_max) / journal.file_bytes).min(FILES_MAX) as u32
 }
 
 #[test]

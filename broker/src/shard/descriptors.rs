@@ -39,6 +39,12 @@ impl Descriptors {
         usize::try_from(self.connections_max / u64::from(shards)).unwrap_or(usize::MAX).max(1)
     }
 
+    /// Up to how many files a journal may grow under load: all take a quarter of the last eighth.
+    pub(crate) fn journal_files_of_each(&self, shards: u16, directories: usize) -> u32 {
+        u32::try_from(self.connections_of_each(shards) / 12 / directories.max(1))
+            .unwrap_or(u32::MAX)
+    }
+
     /// How many more a shard may have for other nodes: half of the eighth that is left.
     pub(crate) fn node_reserve_of_each(&self, shards: u16) -> usize {
         self.connections_of_each(shards).div_ceil(6)

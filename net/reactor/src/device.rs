@@ -19,7 +19,7 @@ use crate::direct::DirectFile;
 use crate::durations::Durations;
 use crate::linux::ThreadUsage;
 use crate::reactor::Reactor;
-use crate::scheduler::{BackgroundWork, SMALL_COMMIT_BYTES, Scheduler};
+use crate::scheduler::{BackgroundWork, EVIDENCE_MAX, SMALL_COMMIT_BYTES, Scheduler};
 use crate::semaphore::Semaphore;
 use crate::side::Side;
 use crate::sync::Notify;
@@ -120,6 +120,8 @@ pub struct Operation<'a> {
     began: Instant,
     /// For a commit: its size, and whether the scheduler knows of it.
     commit: Option<(usize, bool)>,
+    /// For a sampled commit: the shard's CPU time when it began.
+    cpu_time: Option<Duration>,
 }
 
 /// Counts as running [`BackgroundWork`] until it is dropped.
@@ -173,13 +175,22 @@ impl Device {
     /// Tracks a durable write of `bytes` for which clients wait.
     pub fn begin_commit(&self, bytes: usize) -> Operation<'_> {
         let number = self.0.commits.replace(self.0.commits.get().wrapping_add(1));
-        let is_reported = !self.0.scheduler.is_fast() || number.is_multiple_of(SAMPLED_ONE_IN);
+        let is_sampled = number < EVIDENCE_MAX || number.is_multiple_of(SAMPLED_ONE_IN);
+        let is_reported = is_sampled || !self.is_fast();
         let mut operation = self.begin(Lane::Flush);
         if is_reported {
             self.0.scheduler.lock().pacing.commit_began(operation.began);
         }
         operation.commit = Some((bytes, is_reported));
+        // Reading the CPU time is a system call.
+        operation.cpu_time =
+            (is_sampled && bytes <= SMALL_COMMIT_BYTES).then(|| self.0.reactor.cpu_time());
         operation
+    }
+
+    /// Returns whether a small commit takes the device less than 100 µs.
+    pub fn is_fast(&self) -> bool {
+        self.0.scheduler.is_fast()
     }
 
     /// Tracks an operation that a working device completes promptly.
@@ -189,7 +200,7 @@ impl Device {
         progress.in_flight += 1;
         cell.set((progress, if progress.in_flight == 1 { began } else { since }));
         self.0.began_operation.notify_all();
-        Operation { device: self, lane, began, commit: None }
+        Operation { device: self, lane, began, commit: None, cpu_time: None }
     }
 
     /// Names `work` in the records of slow commits, on all shards, until the result is dropped.
@@ -357,7 +368,8 @@ impl Drop for Operation<'_> {
         handle.queue.borrow_mut().commit_ended(self.began, now);
         self.device.wrote(bytes as u64);
         if is_reported {
-            handle.scheduler.commit_ended(now, bytes, took);
+            let computed = self.cpu_time.map(|at| handle.reactor.cpu_time().saturating_sub(at));
+            handle.scheduler.commit_ended(now, bytes, took, computed);
         }
     }
 }

@@ -18,6 +18,7 @@ use crate::linux::{BlockCounters, BlockDevice};
 use crate::sync::OneshotSender;
 use bandwidth::Bandwidth;
 use budget::Budget;
+pub(crate) use pacing::EVIDENCE_MAX;
 use pacing::Pacing;
 
 /// The latency of a larger commit depends on its size, so it says little about the device.
@@ -117,8 +118,18 @@ impl Scheduler {
         self.is_fast.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn commit_ended(&self, now: Instant, bytes: usize, took: Duration) {
+    /// `computed` is the shard's CPU time during the commit, if that was measured.
+    pub(crate) fn commit_ended(
+        &self,
+        now: Instant,
+        bytes: usize,
+        took: Duration,
+        computed: Option<Duration>,
+    ) {
         let mut state = self.lock();
+        if let Some(computed) = computed {
+            state.pacing.weigh(took, computed);
+        }
         let sample = (bytes <= SMALL_COMMIT_BYTES).then_some(took);
         state.pacing.commit_ended(sample);
         let service = state.pacing.service();

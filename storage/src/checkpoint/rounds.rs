@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
-use ringlane_reactor::{BackgroundWork, Lane, OneshotSender, Semaphore, oneshot};
+use ringlane_reactor::{BackgroundWork, Instant, Lane, OneshotSender, Semaphore, oneshot};
 
 use super::log_part::{CheckpointPlan, finish_checkpoint, mark_clean, mark_dirty, plan_checkpoint};
 use super::shard_file::path;
@@ -18,7 +18,7 @@ use super::unwritable::{
 };
 use super::writeout::{Writeout, write_out_paced};
 use crate::error::{StorageError, is_not_begun};
-use crate::journal::{Journal, Mark};
+use crate::journal::{Journal, Mark, files_after, resize};
 use crate::log::Log;
 use crate::log::write::write_buffers::WorkSlice;
 use crate::manager::departed::{has_departed, remove_departed, take_forgotten};
@@ -64,6 +64,10 @@ pub(crate) struct Rounds {
     files_mutex: Semaphore,
     /// Appended since the last round began.
     bytes: Cell<u64>,
+    /// When that was.
+    began: Cell<Instant>,
+    /// How many files the journal may use beyond its configuration.
+    extra_files: Cell<u32>,
     /// Appended since the last report to the scheduler.
     unreported_bytes: Cell<u64>,
     /// The device's checkpoint clock when this shard last looked.
@@ -125,11 +129,33 @@ impl LogManager {
     /// Returns whether another shard has just begun a round, and this one is halfway to its own.
     /// The other's sync writes this shard's pages anyway.
     fn joins_round(&self) -> bool {
-        let (rounds, journal) = (&self.0.rounds, &self.0.config.journal);
-        let clock = self.0.device.checkpoint_clock();
+        let (rounds, clock) = (&self.0.rounds, self.0.device.checkpoint_clock());
         rounds.seen_clock.replace(clock) != clock
             && !rounds.running.get()
-            && rounds.bytes.get() >= journal.file_bytes * u64::from(journal.files) / 4
+            && rounds.bytes.get() >= self.journal_bytes() / 4
+    }
+
+    /// Returns the size that the journal may have now.
+    pub(crate) fn journal_bytes(&self) -> u64 {
+        let journal = &self.0.config.journal;
+        journal.file_bytes * u64::from(journal.files + self.0.rounds.extra_files.get())
+    }
+
+    /// Sizes the journal for the rate at which `bytes` were appended since the last round. On a
+    /// slow device it keeps its size, because filling new files would delay commits.
+    fn fit_journal_to_rate(&self, bytes: u64) {
+        let (rounds, io, now) = (&self.0.rounds, self.io(), self.0.reactor.now());
+        let elapsed = (now - rounds.began.replace(now)).as_secs_f64();
+        let Some(journal) = self.0.journal.get().filter(|_| io.grows_journal) else { return };
+        // Half of the journal causes a round, but this one may have another cause.
+        let seconds = elapsed * (self.journal_bytes() / 2) as f64 / bytes as f64;
+        let interval = Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX);
+        let least = self.0.config.journal.files;
+        let files = least + rounds.extra_files.get();
+        let most = if self.0.device.is_fast() { io.journal_files_max } else { files };
+        let files = files_after(files, interval, least..=most);
+        rounds.extra_files.set(files - least);
+        resize(journal, files);
     }
 
     /// Charges `bytes` to the current time slice. Returns whether the caller should yield first.
@@ -236,7 +262,7 @@ impl LogManager {
             return Err(self.undo_round(Vec::new(), error));
         }
         let mark = self.0.journal.get().map(|journal| journal.mark());
-        self.0.rounds.bytes.set(0);
+        self.fit_journal_to_rate(self.0.rounds.bytes.take());
         self.0.writer.round_began();
         let dirty = self.take_dirty();
         let probes = self.0.rounds.probes.replace(false);

@@ -59,7 +59,7 @@ pub(super) struct JournalFiles {
     newest: Option<u32>,
     /// The current file is also the newest, because there was no other.
     overwrites_newest: bool,
-    /// How many files there may be.
+    /// How many files there may be. More exist if this was higher before.
     files_max: usize,
     /// How many files exist. The last may not be in use yet.
     created: u32,
@@ -166,6 +166,10 @@ impl JournalFiles {
     pub(super) fn end_growth(&mut self, file: Option<JournalFile>) {
         self.growth = if file.is_some() { Growth::Possible } else { Growth::Failed };
         self.files.extend(file);
+    }
+
+    pub(super) fn set_files_max(&mut self, files: u32) {
+        self.files_max = files as usize;
     }
 
     pub(super) fn allow_growth(&mut self) {

@@ -1,8 +1,31 @@
 //! Adds the files of a journal when its groups are about to need them, so that a shard with little
 //! traffic takes little space.
 
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
 use super::Journal;
 use super::files::create_file;
+
+/// The wanted time between two checkpoints. Each one syncs the file system and writes the state of
+/// every changed log, and a restart after a crash reads what came after it.
+const CHECKPOINT_INTERVAL: RangeInclusive<Duration> =
+    Duration::from_secs(2)..=Duration::from_secs(8);
+
+/// Returns how many files a journal should use that needed a checkpoint after `interval`.
+pub(crate) fn files_after(files: u32, interval: Duration, allowed: RangeInclusive<u32>) -> u32 {
+    let wanted = match interval {
+        _ if interval < *CHECKPOINT_INTERVAL.start() => files + 2,
+        _ if interval > *CHECKPOINT_INTERVAL.end() => files / 2,
+        _ => files,
+    };
+    wanted.min(*allowed.end()).max(*allowed.start())
+}
+
+/// Lets a journal that grows use so many files.
+pub(crate) fn resize(journal: &Journal, files: u32) {
+    journal.0.state.borrow_mut().files.set_files_max(files);
+}
 
 /// Creates files on demand until the journal has ended. `has_space` says whether a file of so
 /// many bytes may be added. `record` persists [`Journal::extent`] and says whether it did:

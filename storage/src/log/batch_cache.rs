@@ -113,14 +113,14 @@ pub(super) fn cache(
     let (base, next) = (appended.base_offset, appended.last_offset.plus(1));
     batch_cache.push(CachedBatch { base, next, batch: batch.share(), _counted: counted });
     log.0.batch_cache.replace(Some(batch_cache));
-    budget.add(log, base, manager.0.writer.memory().scale(budget.bytes_max));
+    budget.add(log, base, manager.0.writer.memory().scale(budget.bytes_max.get()));
 }
 
 /// See [`Log::enable_batch_cache`].
 pub(crate) fn enable_batch_cache(log: &Log) {
     let truncations = log.0.state.borrow().truncation.count();
     let mut batch_cache = log.0.batch_cache.borrow_mut();
-    if log.0.manager().0.batch_caches.bytes_max > 0 && batch_cache.is_none() {
+    if log.0.manager().0.batch_caches.bytes_max.get() > 0 && batch_cache.is_none() {
         *batch_cache = Some(BatchCache::new(truncations));
     }
 }
@@ -176,7 +176,7 @@ fn evict_through(log: &Log, base: Offset, needs_reader: bool) {
 /// The bound on the caches of a shard's logs. The batch that was appended first is evicted first,
 /// whichever log it is of.
 pub(crate) struct CacheBudget {
-    bytes_max: u64,
+    bytes_max: Cell<u64>,
     /// Caching costs a copy, which only a reader that keeps up repays.
     needs_reader: bool,
     bytes: Rc<Cell<u64>>,
@@ -186,11 +186,21 @@ pub(crate) struct CacheBudget {
 
 impl CacheBudget {
     pub(crate) fn new(bytes_max: u64) -> Self {
-        Self { bytes_max, needs_reader: true, bytes: Rc::default(), batches: RefCell::default() }
+        Self {
+            bytes_max: bytes_max.into(),
+            needs_reader: true,
+            bytes: Rc::default(),
+            batches: RefCell::default(),
+        }
     }
 
     pub(crate) fn for_direct_writes(bytes_max: u64) -> Self {
         Self { needs_reader: false, ..Self::new(bytes_max) }
+    }
+
+    /// Takes effect with the next batch, or with [`Self::fit_into`].
+    pub(crate) fn resize(&self, bytes_max: u64) {
+        self.bytes_max.set(bytes_max);
     }
 
     pub(crate) fn bytes(&self) -> u64 {
@@ -215,7 +225,7 @@ impl CacheBudget {
 
     /// Evicts batches until the cache fits into its part of the shard's `memory`.
     pub(crate) fn fit_into(&self, memory: &MemoryShare) {
-        self.evict_beyond(memory.scale(self.bytes_max));
+        self.evict_beyond(memory.scale(self.bytes_max.get()));
     }
 
     fn evict_beyond(&self, bytes_max: u64) {

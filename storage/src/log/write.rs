@@ -95,7 +95,7 @@ impl Writer {
 
     /// Adjusts the memory to the appends since the last call.
     pub(crate) fn renew_memory(&self) {
-        self.write_once.shrink_if_idle();
+        self.write_once.renew();
         self.memory.renew();
         self.write_once.tail.fit_into(&self.memory);
     }

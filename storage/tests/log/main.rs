@@ -7,6 +7,7 @@ mod compaction;
 mod damaged_headers;
 mod disk_failures;
 mod failed_batches;
+mod fast_drive;
 mod foretold;
 mod index_tails;
 mod log_directory;

@@ -16,11 +16,15 @@ const BURST: Duration = Duration::from_millis(10);
 /// Commits are paced only this long after two requests overlapped. A lone request has nobody to
 /// share a group with.
 const OVERLAP_MEMORY: Duration = Duration::from_millis(100);
+/// So many commits in a row change the verdict on a device's speed.
+pub(crate) const EVIDENCE_MAX: u32 = 16;
 
 #[derive(Default)]
 pub(crate) struct Pacing {
     /// The time of a small commit on the undisturbed device. Zero before the first one.
     service: Duration,
+    /// Rises with commits that show a slow device, and falls with others. `None` before the first.
+    slow_evidence: Option<u32>,
     in_flight: u32,
     last_began: Instant,
     overlap_until: Instant,
@@ -37,6 +41,24 @@ impl Pacing {
 
     pub(crate) fn is_fast(&self) -> bool {
         !self.service.is_zero() && self.service < FAST_SERVICE
+            || self.slow_evidence.is_some_and(|evidence| evidence <= EVIDENCE_MAX / 2)
+    }
+
+    /// Judges the device by a small commit, during which its shard `computed` for so long. A busy
+    /// shard notices a completion only after its turn, so `service` may overstate the device's
+    /// time. Only a commit for which the shard has waited shows a slow device.
+    pub(crate) fn weigh(&mut self, took: Duration, computed: Duration) {
+        let evidence = self.slow_evidence.unwrap_or(EVIDENCE_MAX / 2);
+        self.slow_evidence = Some(if took < FAST_SERVICE {
+            evidence.saturating_sub(4)
+        } else if took.saturating_sub(computed) >= FAST_SERVICE {
+            (evidence + 1).min(EVIDENCE_MAX)
+        } else if evidence <= EVIDENCE_MAX / 2 {
+            // Otherwise the rare pauses of a fast device would add up while the shard stays busy.
+            evidence.saturating_sub(1)
+        } else {
+            evidence
+        });
     }
 
     /// Returns when a small commit may start. `has_queued`: its entries arrived during the
@@ -104,6 +126,18 @@ mod tests {
     fn neither_a_lone_producer_nor_a_fast_device_waits() {
         assert_eq!(run(250, false), (4000, 0));
         assert_eq!(run(50, true), (20_000, 0));
+    }
+
+    #[test]
+    fn a_busy_shard_changes_no_verdict_on_its_device() {
+        let (us, mut pacing) = (Duration::from_micros, Pacing::default());
+        for (device_us, is_fast) in [(400, false), (20, true), (150, false)] {
+            (0..EVIDENCE_MAX).for_each(|_| pacing.weigh(us(device_us), us(5)));
+            for commit in 0..1000 {
+                assert_eq!(pacing.is_fast(), is_fast, "{device_us} µs, commit {commit}");
+                pacing.weigh(us(if commit % 10 == 0 { 5000 } else { 500 }), us(490));
+            }
+        }
     }
 
     #[test]

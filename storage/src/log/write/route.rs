@@ -188,10 +188,14 @@ fn claim_queue(
 pub(crate) fn note_file_read(log: &Log, from: Offset) {
     let manager = log.0.manager();
     let shared = &manager.0.writer.write_once;
+    let (memory, mut state) = (shared.config.direct_memory_bytes, log.0.state.borrow_mut());
+    let memory_max = manager.io().direct_cache_bytes_max;
+    if state.buffering.was_direct(from) && lag_bytes(&state, from) < memory_max {
+        shared.note_miss(memory_max);
+    }
     if shared.config.writer != SegmentWriter::Adaptive {
         return;
     }
-    let (memory, mut state) = (shared.config.direct_memory_bytes, log.0.state.borrow_mut());
     // While the log writes directly, every miss costs a read from the disk.
     if state.buffering.was_direct(from) || lag_bytes(&state, from) > memory / 4 {
         state.buffering.prefer_cache_for(memory.saturating_mul(CACHED_AFTER_LAG));

@@ -14,6 +14,9 @@ use crate::manager::LogManager;
 /// wait when it is full. That bounds the scan after a crash.
 const UNCHECKPOINTED_JOURNALS_MAX: u64 = 4;
 
+/// The cache stays larger for this many renewals of the memory after a miss, which is ten minutes.
+const MISS_RENEWALS: u32 = 120;
+
 /// One for each shard and log directory.
 pub(super) struct WriteOnce {
     pub(super) config: WriteOnceConfig,
@@ -29,6 +32,8 @@ pub(super) struct WriteOnce {
     checkpointed_at: Cell<u64>,
     /// `stats.direct_bytes` at the last check for idleness.
     seen_direct_bytes: Cell<u64>,
+    /// For how many more renewals the cache follows the rate, and up to which size.
+    growth: Cell<(u32, u64)>,
     spare: RefCell<Vec<DirectBuffer>>,
     /// Bytes of the aligned buffers that writes are using.
     lent_bytes: Cell<u64>,
@@ -51,6 +56,7 @@ impl WriteOnce {
             round_began_at: Cell::default(),
             checkpointed_at: Cell::default(),
             seen_direct_bytes: Cell::default(),
+            growth: Cell::default(),
             spare: RefCell::default(),
             lent_bytes: Cell::default(),
             buffer_returned: Notify::new(),
@@ -102,10 +108,20 @@ impl WriteOnce {
         self.buffer_returned.notify_all();
     }
 
-    /// Frees the direct writer's memory if it wrote nothing since the last call.
-    pub(super) fn shrink_if_idle(&self) {
-        let written = self.stats().direct_bytes;
-        if self.seen_direct_bytes.replace(written) == written {
+    /// Notes that a reader has missed a batch which a cache of `bytes_max` could have had.
+    pub(super) fn note_miss(&self, bytes_max: u64) {
+        self.growth.set((MISS_RENEWALS, bytes_max));
+    }
+
+    /// Sizes the direct writer's memory for what it wrote since the last call.
+    pub(super) fn renew(&self) {
+        let total = self.stats().direct_bytes;
+        let written = total - self.seen_direct_bytes.replace(total);
+        let (renewals, most) = self.growth.get();
+        self.growth.set((renewals.saturating_sub(1), most));
+        let wanted = if renewals > 0 { (written / 2).min(most) } else { 0 };
+        self.tail.resize(wanted.max(self.config.direct_memory_bytes));
+        if written == 0 {
             self.spare.take();
             self.tail.clear();
         }
@@ -120,7 +136,7 @@ pub(super) fn request_bypass(manager: &LogManager, len: usize) -> bool {
     }
     let shared = &manager.0.writer.write_once;
     let behind = shared.stats().bytes - shared.checkpointed_at.get();
-    request_direct_writes(manager) && behind < UNCHECKPOINTED_JOURNALS_MAX * journal_bytes(manager)
+    request_direct_writes(manager) && behind < UNCHECKPOINTED_JOURNALS_MAX * manager.journal_bytes()
 }
 
 /// Returns whether the checkpoint tells the next startup to expect sync entries and direct writes.
@@ -149,12 +165,7 @@ pub(crate) fn count_bypass(manager: &LogManager, len: usize, is_queued: bool) {
     }
     let shared = &manager.0.writer.write_once;
     shared.count(|stats| stats.bytes += len as u64);
-    if shared.stats().bytes - shared.round_began_at.get() >= journal_bytes(manager) {
+    if shared.stats().bytes - shared.round_began_at.get() >= manager.journal_bytes() {
         manager.want_round();
     }
-}
-
-fn journal_bytes(manager: &LogManager) -> u64 {
-    let journal = manager.0.config.journal;
-    journal.file_bytes * u64::from(journal.files)
 }

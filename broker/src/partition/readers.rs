@@ -6,12 +6,12 @@
 
 use std::cell::{Cell, RefCell};
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
-use std::sync::atomic::{AtomicBool, AtomicUsize};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Arc, Weak};
 
 use ringlane_reactor::ReadyList;
 
-use super::{Partition, ReadPoint};
+use super::{Handoff, Handoffs, Partition, ReadPoint};
 
 /// One partition of a fetch plan. The partition stops reporting when the last clone is dropped.
 #[derive(Clone)]
@@ -19,7 +19,10 @@ pub(crate) struct Watch(Arc<Shared>);
 
 struct Shared {
     list: ReadyList,
+    handoffs: Weak<Handoffs>,
     slot: usize,
+    /// How often the partition has changed.
+    changes: AtomicU64,
     /// The list has `slot`. That bounds the list of a client that has stopped fetching.
     is_listed: AtomicBool,
     /// Where the partition last had this watch among its readers.
@@ -28,8 +31,21 @@ struct Shared {
 
 impl Watch {
     /// Returns a watch that reports a change by putting `slot` on `list`.
-    pub(crate) fn new(list: ReadyList, slot: usize) -> Self {
-        Self(Arc::new(Shared { list, slot, is_listed: false.into(), position: 0.into() }))
+    pub(crate) fn new(list: ReadyList, handoffs: &Arc<Handoffs>, slot: usize) -> Self {
+        Self(Arc::new(Shared {
+            list,
+            handoffs: Arc::downgrade(handoffs),
+            slot,
+            changes: 0.into(),
+            is_listed: false.into(),
+            position: 0.into(),
+        }))
+    }
+
+    /// Returns whether `handoff` shows the present state of this partition. After
+    /// [`Watch::rearm`], such a handoff counts as a read.
+    pub(crate) fn is_current(&self, handoff: &Handoff) -> bool {
+        Arc::ptr_eq(&self.0, &handoff.watch.0) && self.0.changes.load(SeqCst) == handoff.change
     }
 
     /// Notes that its slot was taken from the list. The partition must be read after this call.
@@ -81,21 +97,33 @@ impl Readers {
         // Computing the growth may advance the high watermark, which calls this function again.
         let mut all = self.all.take();
         all.retain_mut(|reader| {
-            let Some(watch) = reader.watch.upgrade() else { return false };
-            let new_bytes = match reader.point.growth(partition) {
+            let Some(watch) = reader.watch.upgrade().map(Watch) else { return false };
+            let (shared, growth) = (&watch.0, reader.point.growth(partition));
+            let new_bytes = match growth {
                 Some(bytes) => bytes.saturating_sub(reader.reported_bytes),
                 None => u64::from(u32::MAX),
             };
-            if !watch.is_listed.swap(true, SeqCst) {
-                watch.list.push(watch.slot);
+            reader.reported_bytes += new_bytes;
+            let change = shared.changes.fetch_add(1, SeqCst) + 1;
+            if !shared.is_listed.swap(true, SeqCst) {
+                if growth > Some(0)
+                    && let Some(handoffs) = shared.handoffs.upgrade()
+                    && let Some(point) = handoffs.offer(partition, &reader.point, &watch, change)
+                {
+                    (reader.point, reader.reported_bytes) = (point, 0);
+                }
+                shared.list.push(shared.slot);
             }
             if new_bytes > 0 {
-                reader.reported_bytes += new_bytes;
-                watch.list.add(u32::try_from(new_bytes).unwrap_or(u32::MAX));
+                shared.list.add(u32::try_from(new_bytes).unwrap_or(u32::MAX));
             }
             true
         });
         self.all.replace(all);
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.all.borrow().iter().all(|reader| reader.watch.strong_count() == 0)
     }
 
     pub(super) fn set_is_awaited(&self) {

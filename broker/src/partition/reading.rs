@@ -75,7 +75,7 @@ pub(crate) struct Read {
 #[derive(Clone, Copy)]
 pub(crate) struct ReadPoint {
     pub(crate) key: PartitionKey,
-    offset: Offset,
+    pub(crate) offset: Offset,
     leader_epoch: LeaderEpoch,
     pub(crate) read_committed: bool,
     /// Whose share of the cache a remote read uses.
@@ -386,7 +386,16 @@ impl Partition {
 
     /// Has `watch` report the changes since `point`, which was just taken.
     pub(crate) fn watch(&self, watch: &Watch, point: ReadPoint) {
+        let is_first_on_follower = !self.leads() && !self.has_readers();
         self.readers.insert(watch, point);
+        if is_first_on_follower {
+            self.tell_observers();
+        }
+    }
+
+    /// Returns whether a fetch plan has this replica.
+    pub(crate) fn has_readers(&self) -> bool {
+        !self.readers.is_empty()
     }
 
     /// Has the next batch cached, for a reader that has all others.

@@ -72,7 +72,7 @@ fn a_reader_is_told_of_a_new_log_start_as_soon_as_it_is_visible() {
         let (partition, end) = with_a_record_in_flight(&reactor).await;
         partition.acknowledged(end, LeaderEpoch(0), Acks::All).await.expect("durable");
         let list = ringlane_reactor::ReadyList::default();
-        let watch = Watch::new(list.clone(), 7);
+        let watch = Watch::new(list.clone(), &Default::default(), 7);
         partition.readers.insert(&watch, ReadPoint::new(&partition, end, false));
         let (log, high_watermark) = (partition.log.clone(), partition.high_watermark());
         let delete = async move { log.delete_records_before(end, high_watermark).await };

@@ -2,16 +2,17 @@
 //! shard that accepts a connection passes it to the core that leads.
 
 use std::rc::Rc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use ringlane_batch::Offset;
 use ringlane_controller::{BrokerId, CoreIndex};
-use ringlane_reactor::{ShardId, oneshot, race};
+use ringlane_reactor::{Either, ShardId, oneshot, race};
 use ringlane_storage::ReadError;
 use tracing::warn;
 
 use super::errors::Cause;
-use super::message::{Align, FollowerMessage, Introduction, LeaderFrame, Position};
+use super::message::{Align, FollowerMessage, Introduction, LeaderFrame, Position, V4};
 use super::restarted_leader;
 use crate::partition::{Ack, Divergence, LogSummary, Observer, Partition, PartitionKey};
 use crate::peers::{self, Link};
@@ -27,6 +28,10 @@ const PARTITION_BYTES: usize = 256 << 10;
 
 /// The same for a move of the balancer: live batches should not wait long behind its part.
 const PACED_BYTES: usize = 64 << 10;
+
+/// How long a high watermark that no consumer awaits may wait for the next batches. A frame of its
+/// own costs a send here and a wake-up of the follower.
+const HIGH_WATERMARK_DELAY: Duration = Duration::from_millis(20);
 
 /// Serves a follower's connection on `core`, until it ends or this future is dropped.
 pub(crate) async fn serve(shard: Rc<Shard>, core: CoreIndex, link: Link) {
@@ -98,9 +103,11 @@ async fn send(shard: &Shard, stream: u64, link: &Link) {
 /// Waits until there is something to send. Returns the parts of a frame, or `None` once the stream
 /// is closed.
 async fn next_frame(shard: &Shard, stream: u64) -> Option<Vec<Bytes>> {
+    let mut frame = LeaderFrame::new(shard.replication.feeds.find(stream)?.version);
+    let mut deadline = None;
     loop {
         let feed = shard.replication.feeds.find(stream)?;
-        let (notified, mut frame) = (feed.ready.notified(), LeaderFrame::new(feed.version));
+        let notified = feed.ready.notified();
         while let Some(key) = (frame.len() < FRAME_BYTES).then(|| feed.ready.pop()).flatten() {
             let Some(current) = feed.subscriptions.borrow().get(&key).copied() else { continue };
             if let Err(cause) = feed.advance(shard, current, &mut frame).await {
@@ -108,10 +115,17 @@ async fn next_frame(shard: &Shard, stream: u64) -> Option<Vec<Bytes>> {
                 feed.reject(shard, current.header, &mut frame);
             }
         }
-        if frame.len() > 0 {
+        if frame.is_urgent() || frame.len() >= FRAME_BYTES {
             return Some(frame.finish());
         }
-        notified.await;
+        if frame.len() == 0 {
+            notified.await;
+            continue;
+        }
+        let due = *deadline.get_or_insert(shard.reactor.coarse_now() + HIGH_WATERMARK_DELAY);
+        if let Either::First(()) = race(shard.reactor.sleep_until(due), notified).await {
+            return Some(frame.finish());
+        }
     }
 }
 
@@ -128,6 +142,16 @@ impl Feed {
             _ if !self.is_current(header) => {}
             FollowerMessage::Start(next) => self.start(shard, header, *next),
             FollowerMessage::Ack(ack) => self.acknowledge(shard, header, *ack),
+            FollowerMessage::Consumers(any) => {
+                self.change(header, |current| {
+                    current.has_consumers = *any;
+                    // The last high watermark may be waiting in the open frame.
+                    if let (State::Sending { sent, .. }, true) = (&mut current.state, *any) {
+                        *sent = None;
+                    }
+                });
+                self.ready.mark_ready(header.key);
+            }
             FollowerMessage::Pause => self.change(header, |current| current.is_paused = true),
             FollowerMessage::Resume => {
                 self.change(header, |current| current.is_paused = false);
@@ -226,7 +250,7 @@ impl Feed {
     async fn advance(
         &self,
         shard: &Shard,
-        Subscription { header, state, is_paused }: Subscription,
+        Subscription { header, state, is_paused, has_consumers }: Subscription,
         frame: &mut LeaderFrame,
     ) -> Result<(), Cause> {
         if let State::Rejected = state {
@@ -256,7 +280,15 @@ impl Feed {
                     // Taken after the read, during which compaction may have replaced a segment.
                     let (follows, compacted_end) = (Some(from), log.compacted_end());
                     let position = Position { high_watermark, log_start, follows, compacted_end };
-                    frame.push_batches(header, position, batches);
+                    // DeleteRecords waits until the followers have the new log start.
+                    let may_wait = batches.is_empty()
+                        && self.version >= V4
+                        && !has_consumers
+                        && sent.is_some_and(|(_, sent_start)| sent_start == log_start);
+                    match may_wait {
+                        true => frame.push_unawaited(header, position),
+                        false => frame.push_batches(header, position, batches),
+                    }
                 }
                 State::Sending { next, sent: Some(offsets) }
             }

@@ -14,6 +14,9 @@ pub(super) const V2: u16 = 2;
 /// The first version in which batches come with the leader's compacted end.
 const V3: u16 = 3;
 
+/// The first version in which a follower says whether consumers fetch from it.
+pub(super) const V4: u16 = 4;
+
 /// Stands for an offset that is absent.
 const NO_OFFSET: i64 = -1;
 
@@ -37,6 +40,8 @@ pub(super) enum FollowerMessage {
     /// It is throttled, and wants no batches until it resumes.
     Pause,
     Resume,
+    /// Whether consumers fetch from it, and so wait for each high watermark.
+    Consumers(bool),
 }
 
 /// The leader's response to a subscription.
@@ -129,6 +134,7 @@ impl Reader {
             3 => FollowerMessage::Leave,
             4 => FollowerMessage::Pause,
             5 => FollowerMessage::Resume,
+            6 | 7 if self.version >= V4 => FollowerMessage::Consumers(kind == 6),
             _ => return None,
         })
     }
@@ -233,6 +239,9 @@ impl FollowerFrame {
             FollowerMessage::Leave => put_header(header, 3, bytes),
             FollowerMessage::Pause => put_header(header, 4, bytes),
             FollowerMessage::Resume => put_header(header, 5, bytes),
+            FollowerMessage::Consumers(_) if version < V4 => {}
+            FollowerMessage::Consumers(true) => put_header(header, 6, bytes),
+            FollowerMessage::Consumers(false) => put_header(header, 7, bytes),
         }
     }
 
@@ -251,16 +260,19 @@ pub(super) struct LeaderFrame {
     parts: Vec<Bytes>,
     parts_len: usize,
     open: BytesMut,
+    /// Whether it has a message that somebody waits for.
+    is_urgent: bool,
 }
 
 impl LeaderFrame {
     pub(super) fn new(version: u16) -> Self {
-        Self { version, parts: Vec::new(), parts_len: 0, open: BytesMut::new() }
+        Self { version, parts: Vec::new(), parts_len: 0, open: BytesMut::new(), is_urgent: false }
     }
 
     pub(super) fn push_align(&mut self, header: Header, align: Align) {
         // A follower of version 1 drops all its records when it is told to truncate to 0.
         let all = if self.version >= V2 { NO_OFFSET } else { 0 };
+        self.is_urgent = true;
         put_header(header, 0, &mut self.open);
         self.open.put_i64(align.truncate_to.map_or(all, |offset| offset.0));
         self.open.put_i64(align.log_start.0);
@@ -268,6 +280,16 @@ impl LeaderFrame {
     }
 
     pub(super) fn push_batches(&mut self, header: Header, position: Position, batches: Vec<Bytes>) {
+        self.is_urgent = true;
+        self.put_batches(header, position, batches);
+    }
+
+    /// Adds a high watermark that may wait for the next batches.
+    pub(super) fn push_unawaited(&mut self, header: Header, position: Position) {
+        self.put_batches(header, position, Vec::new());
+    }
+
+    fn put_batches(&mut self, header: Header, position: Position, batches: Vec<Bytes>) {
         let len: usize = batches.iter().map(Bytes::len).sum();
         put_header(header, 1, &mut self.open);
         self.open.put_i64(position.high_watermark.0);
@@ -285,7 +307,12 @@ impl LeaderFrame {
     }
 
     pub(super) fn push_reject(&mut self, header: Header) {
+        self.is_urgent = true;
         put_header(header, 2, &mut self.open);
+    }
+
+    pub(super) fn is_urgent(&self) -> bool {
+        self.is_urgent
     }
 
     pub(super) fn len(&self) -> usize {
@@ -360,6 +387,16 @@ mod tests {
             assert_eq!([bytes.len(), len], [all.len() * HEADER_BYTES + field_bytes; 2]);
             assert_eq!(LeaderMessage::decode_all(bytes.clone(), version), Some(all));
             assert_eq!(LeaderMessage::decode_all(bytes.slice(..len - 1), version), None);
+        }
+    }
+
+    #[test]
+    fn only_a_leader_of_version_4_is_told_of_consumers() {
+        let all = [true, false].map(|any| (header(1), FollowerMessage::Consumers(any)));
+        for (version, expected) in [(3, &[][..]), (4, &all[..])] {
+            let mut frame = FollowerFrame::new(version);
+            all.iter().for_each(|(header, message)| frame.push(*header, message));
+            assert_eq!(FollowerMessage::decode_all(frame.finish(), version).unwrap(), expected);
         }
     }
 

@@ -20,6 +20,7 @@ mod elected_while_it_cuts;
 mod first_batch_is_refused;
 mod follower_catches_up;
 mod follower_fences_an_old_leader;
+mod follower_high_watermark;
 mod groups_go_on;
 mod handover;
 mod hung_disk;

@@ -306,3 +306,22 @@ fn connections_that_need_decompression_keep_off_a_busy_shard() {
     assert!((4..=8).contains(&if_idle), "{if_idle}");
     assert_eq!((moves(0), moves(3)), (0, 2 * if_idle), "they stay away, or return");
 }
+
+#[test]
+fn a_waiting_fetch_is_handed_a_small_batch_and_reads_a_large_one() {
+    serving(1, 8, &[]).client(async |client| {
+        let mut consumer = Consumer::new(&client, true);
+        consumer.fetch(0).await;
+        for (partition, bytes, reads) in [(3, 100, 0), (3, 100, 0), (4, 100_000, 1), (4, 100, 0)] {
+            let before = counter(&client, "partitions_read").await;
+            let mut producer = Client::new(client.reactor(), BROKER);
+            let produced = client.reactor().spawn(Queue::Client, async move {
+                producer.reactor().sleep(Duration::from_millis(100)).await;
+                producer.produce(&spec(partition, bytes)).await.expect("a good disk");
+            });
+            assert_eq!(consumer.fetch(500).await[0].0, partition);
+            produced.await;
+            assert_eq!(counter(&client, "partitions_read").await - before, reads);
+        }
+    });
+}

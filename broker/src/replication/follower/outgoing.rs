@@ -46,6 +46,10 @@ impl Follower {
         }
         if let State::Running(_) = current.state {
             self.throttle(&partition, &mut current, frame);
+            if current.has_consumers != partition.has_readers() {
+                current.has_consumers = !current.has_consumers;
+                frame.push(header, &FollowerMessage::Consumers(current.has_consumers));
+            }
             acknowledge(&partition, &mut current, frame);
         }
         self.following.change(header, |stored| *stored = current);

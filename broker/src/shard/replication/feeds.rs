@@ -39,6 +39,8 @@ pub(crate) struct Subscription {
     pub(crate) state: State,
     /// The follower is throttled, and wants no batches for now.
     pub(crate) is_paused: bool,
+    /// The follower has said that consumers fetch from it.
+    pub(crate) has_consumers: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -78,7 +80,7 @@ impl Feeds {
 impl Feed {
     /// Replaces the subscription to a partition.
     pub(crate) fn insert(&self, header: Header, state: State) {
-        let subscription = Subscription { header, state, is_paused: false };
+        let subscription = Subscription { header, state, is_paused: false, has_consumers: false };
         self.subscriptions.borrow_mut().insert(header.key, subscription);
         self.ready.mark_ready(header.key);
     }

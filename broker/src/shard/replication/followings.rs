@@ -95,6 +95,8 @@ pub(crate) struct Subscription {
     pub(crate) ack: Option<Ack>,
     /// The leader was asked to pause.
     pub(crate) is_paused: bool,
+    /// The leader was told that consumers fetch from this replica.
+    pub(crate) has_consumers: bool,
     /// The leader's log start, as last received.
     pub(crate) leader_start: Offset,
     /// The durable log start, while a later one is being persisted.
@@ -136,6 +138,7 @@ impl Subscription {
             state: State::New,
             ack: None,
             is_paused: false,
+            has_consumers: false,
             leader_start: Offset::ZERO,
             trimming_from: None,
             must_reset: false,
@@ -196,6 +199,7 @@ impl Following {
             let header = Header { round: self.next_round(), ..header };
             let Subscription { ack, is_paused, leader_start, .. } = Subscription::new(header);
             *current = Subscription { header, state, ack, is_paused, leader_start, ..*current };
+            current.has_consumers = false;
             if let State::Backoff(until) = state {
                 self.retries.borrow_mut().insert((until, header.key));
             }

@@ -22,7 +22,7 @@ use super::reading::{PartitionRead, ReadOptions, ReadResult, read_partitions};
 use crate::apis::peer::Stage;
 use crate::apis::scatter::ByOwner;
 use crate::apis::{Answer, Handled, Request, Started, topics};
-use crate::partition::Batches;
+use crate::partition::{Batches, Handoff};
 use crate::quota::QuotaKind;
 use crate::shard::memory::MemoryReservation;
 use crate::shard::{FetchKind, Plan, Reply, SessionUse, Shard};
@@ -77,6 +77,8 @@ struct Fetch {
     bytes_min: usize,
     /// How many partitions the first read has set aside.
     set_aside_count: Option<usize>,
+    /// What partitions have handed over during the last wait.
+    handoffs: Vec<Handoff>,
     /// The bytes in `results`, on the connection's account.
     memory: Option<MemoryReservation>,
 }
@@ -119,6 +121,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
         deadline,
         bytes_min: bytes_min as usize,
         set_aside_count: None,
+        handoffs: Vec::new(),
         memory: None,
         request,
     };
@@ -175,7 +178,11 @@ impl Fetch {
             if !is_last {
                 let timeout =
                     race(shard.reactor.sleep_until(deadline), ending.reached(Stage::Overdue));
+                if self.bytes_min == 1 && self.options.near.is_empty() {
+                    self.plan.handoffs.open(self.options.bytes_max.min(LEAST_BYTES));
+                }
                 race(self.plan.wait_for(missing_bytes), timeout).await;
+                self.handoffs.extend(self.plan.handoffs.close());
             }
         }
     }
@@ -215,7 +222,7 @@ impl Fetch {
         }
         self.set_aside_count.get_or_insert(set_aside_count);
         let (mut budget_bytes, mut is_full) = (self.options.bytes_max, false);
-        if reads.owner_count() > 0 {
+        if !self.take_handoffs(shard, &reads) && reads.owner_count() > 0 {
             let account = self.request.held.account();
             let mut memory = account.hold(&shard.reactor, budget_bytes, LEAST_BYTES).await;
             budget_bytes = memory.bytes();
@@ -229,6 +236,27 @@ impl Fetch {
             return 0;
         }
         self.bytes_min.min(budget_bytes).saturating_sub(self.available_bytes())
+    }
+
+    /// Stores the handoffs in place of `reads` and returns true, if each of those has one.
+    fn take_handoffs(&mut self, shard: &Shard, reads: &ByOwner<PartitionRead>) -> bool {
+        let mut handoffs = std::mem::take(&mut self.handoffs);
+        handoffs.retain(|it| it.point.read_committed == self.kind.read_committed);
+        let bytes: usize = handoffs.iter().map(|it| it.batches.len()).sum();
+        if bytes > self.options.bytes_max || shard.cluster.isolation.is_isolated() {
+            return false;
+        }
+        for read in reads.iter() {
+            let slot = self.plan.active()[read.index];
+            let found = handoffs.iter().position(|it| self.plan.entry(slot).takes(it));
+            // The reads then replace what was stored so far.
+            let Some(found) = found else { return false };
+            let Handoff { point, batches, .. } = handoffs.swap_remove(found);
+            self.plan.note_read(slot, Some(point));
+            self.results[read.index] =
+                ReadResult { batches, ..ReadResult::empty(point, point.read_committed) };
+        }
+        true
     }
 
     /// Returns whether the response must be sent at once, however few bytes it has.

@@ -6,6 +6,7 @@
 //! sent. A fetch touches no other partition of a session.
 
 use std::rc::Rc;
+use std::sync::Arc;
 
 use ringlane_batch::Offset;
 use ringlane_reactor::{ReadyList, ShardId};
@@ -14,7 +15,7 @@ use ringlane_wire::messages::fetch::{FetchPartition, FetchTopic, ForgottenTopic}
 use ringlane_wire::{ErrorCode, Uuid};
 use slab::Slab;
 
-use crate::partition::{PartitionKey, ReadPoint, Watch};
+use crate::partition::{Handoff, Handoffs, PartitionKey, ReadPoint, Watch};
 use crate::security::Session;
 
 /// A plan with room for more partitions than this is rebuilt once it has lost three quarters.
@@ -116,6 +117,13 @@ impl Entry {
         self.point.as_ref().filter(|point| point.is_idle_at(offset))
     }
 
+    /// Returns whether `handoff` is what a read would return now.
+    pub(crate) fn takes(&self, handoff: &Handoff) -> bool {
+        self.route.as_ref().is_ok_and(|route| route.watch.is_current(handoff))
+            && handoff.point.offset.0 == self.asked.partition.fetch_offset
+            && handoff.batches.len() <= self.asked.max_bytes()
+    }
+
     /// Returns the state of a partition that is not active.
     #[inline]
     pub(crate) fn settled_point(&self) -> Option<&ReadPoint> {
@@ -136,6 +144,7 @@ pub(crate) struct Plan {
     entries: Slab<Entry>,
     slots: SortedMap<Name, usize>,
     ready: ReadyList,
+    pub(crate) handoffs: Arc<Handoffs>,
     active: Vec<usize>,
     /// The slots of the last request in its order, if that was a full one.
     named: Vec<usize>,
@@ -366,7 +375,7 @@ impl Plan {
             let entry = &mut self.entries[slot];
             let new = resolve(&entry.asked);
             if !entry.route.as_ref().is_ok_and(|old| new == Ok((old.owner, old.key))) {
-                let watch = || Watch::new(self.ready.clone(), slot);
+                let watch = || Watch::new(self.ready.clone(), &self.handoffs, slot);
                 entry.route = new.map(|(owner, key)| Route { owner, key, watch: watch() });
                 entry.point = None;
                 self.activate(slot);

@@ -40,7 +40,7 @@ pub use format::{
     entry_bytes, parse_group,
 };
 pub use group::GroupSlot;
-pub(crate) use growth::{files_after, grow, resize};
+pub(crate) use growth::{grow, resize};
 pub(crate) use late_writes::{wait_for_late_writes, wait_for_lock};
 pub use names::{ShardJournal, journals, remove_journal};
 pub(crate) use names::{file_path, journal_directory, journal_files};

@@ -118,6 +118,11 @@ impl Replicas {
         self.isr.len() >= self.min_in_sync
     }
 
+    /// Returns whether that still holds with one replica less.
+    pub(super) fn can_spare_one(&self) -> bool {
+        self.isr.len() > self.min_in_sync
+    }
+
     /// Returns whether the controller has committed that the replica of `broker` is in sync.
     pub(super) fn is_in_sync(&self, broker: BrokerId) -> bool {
         self.isr.contains(&broker)

@@ -120,6 +120,11 @@ impl Partition {
         !is_in_sync && (is_close || ack.end >= self.joins_at()) || self.needs_check()
     }
 
+    /// Returns whether enough replicas stay in sync if one fails.
+    pub(crate) fn can_spare_a_replica(&self) -> bool {
+        self.with_replicas(|replicas| replicas.can_spare_one()).unwrap_or(false)
+    }
+
     /// Returns how far a follower must be to join the ISR.
     fn joins_at(&self) -> Offset {
         // An earlier leader may have acknowledged anything from before the election.

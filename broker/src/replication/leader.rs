@@ -280,10 +280,12 @@ impl Feed {
                     // Taken after the read, during which compaction may have replaced a segment.
                     let (follows, compacted_end) = (Some(from), log.compacted_end());
                     let position = Position { high_watermark, log_start, follows, compacted_end };
-                    // DeleteRecords waits until the followers have the new log start.
+                    // DeleteRecords waits until the followers have the new log start. A successor
+                    // below the minimum ISR could not advance its high watermark by itself.
                     let may_wait = batches.is_empty()
                         && self.version >= V4
                         && !has_consumers
+                        && partition.can_spare_a_replica()
                         && sent.is_some_and(|(_, sent_start)| sent_start == log_start);
                     match may_wait {
                         true => frame.push_unawaited(header, position),

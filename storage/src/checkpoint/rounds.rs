@@ -18,7 +18,7 @@ use super::unwritable::{
 };
 use super::writeout::{Writeout, write_out_paced};
 use crate::error::{StorageError, is_not_begun};
-use crate::journal::{Journal, Mark, files_after, resize};
+use crate::journal::{Journal, Mark, resize};
 use crate::log::Log;
 use crate::log::write::write_buffers::WorkSlice;
 use crate::manager::departed::{has_departed, remove_departed, take_forgotten};
@@ -121,7 +121,10 @@ impl LogManager {
             rounds.writeout.appended(bytes as u64, &rounds.dirty.borrow());
         }
         self.0.writer.memory().appended(bytes as u64);
-        if rounds.bytes.get() >= self.0.config.checkpoint_interval_bytes || self.joins_round() {
+        let grown = if rounds.extra_files.get() > 0 { self.journal_bytes() / 2 } else { 0 };
+        if rounds.bytes.get() >= self.0.config.checkpoint_interval_bytes.max(grown)
+            || self.joins_round()
+        {
             self.want_round();
         }
     }
@@ -153,9 +156,7 @@ impl LogManager {
         let least = self.0.config.journal.files;
         let files = least + rounds.extra_files.get();
         let most = if self.0.device.is_fast() { io.journal_files_max } else { files };
-        let files = files_after(files, interval, least..=most);
-        rounds.extra_files.set(files - least);
-        resize(journal, files);
+        rounds.extra_files.set(resize(journal, files, interval, least..=most) - least);
     }
 
     /// Charges `bytes` to the current time slice. Returns whether the caller should yield first.

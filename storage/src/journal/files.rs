@@ -172,6 +172,10 @@ impl JournalFiles {
         self.files_max = files as usize;
     }
 
+    pub(super) fn has_failed_to_grow(&self) -> bool {
+        self.growth == Growth::Failed
+    }
+
     pub(super) fn allow_growth(&mut self) {
         if self.growth == Growth::Failed {
             self.growth = Growth::Possible;

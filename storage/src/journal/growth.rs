@@ -12,19 +12,25 @@ use super::files::create_file;
 const CHECKPOINT_INTERVAL: RangeInclusive<Duration> =
     Duration::from_secs(2)..=Duration::from_secs(8);
 
-/// Returns how many files a journal should use that needed a checkpoint after `interval`.
-pub(crate) fn files_after(files: u32, interval: Duration, allowed: RangeInclusive<u32>) -> u32 {
-    let wanted = match interval {
-        _ if interval < *CHECKPOINT_INTERVAL.start() => files + 2,
-        _ if interval > *CHECKPOINT_INTERVAL.end() => files / 2,
-        _ => files,
+/// Resizes a journal of `files` that needed a checkpoint after `interval`. Returns how many files
+/// it may use now.
+pub(crate) fn resize(
+    journal: &Journal,
+    files: u32,
+    interval: Duration,
+    allowed: RangeInclusive<u32>,
+) -> u32 {
+    let present = &mut journal.0.state.borrow_mut().files;
+    let wanted = if present.has_failed_to_grow() || interval > *CHECKPOINT_INTERVAL.end() {
+        files / 2
+    } else if interval < *CHECKPOINT_INTERVAL.start() {
+        files + 2
+    } else {
+        files
     };
-    wanted.min(*allowed.end()).max(*allowed.start())
-}
-
-/// Lets a journal that grows use so many files.
-pub(crate) fn resize(journal: &Journal, files: u32) {
-    journal.0.state.borrow_mut().files.set_files_max(files);
+    let files = wanted.min(*allowed.end()).max(*allowed.start());
+    present.set_files_max(files);
+    files
 }
 
 /// Creates files on demand until the journal has ended. `has_space` says whether a file of so

@@ -46,12 +46,16 @@ async fn load(log: &Log, pause_ms: u64, seconds: u64) {
 }
 
 #[test]
-fn a_busy_shard_paces_its_commits_only_on_a_slow_drive() {
+fn a_busy_shard_takes_only_a_fast_drive_for_fast_and_paces_no_commit_there() {
     for latency in [FAST, SLOW] {
         let (mut simulation, host) = host_with(latency);
+        let (manager, log) = simulation.block_on(host, |reactor| async move {
+            let created = create(&reactor, WriteOnceConfig::default()).await;
+            load(&created.1, 500, 1).await;
+            created
+        });
         simulation.set_step_time(host, Duration::from_micros(60));
-        let paced = simulation.block_on(host, |reactor| async move {
-            let (manager, log) = create(&reactor, WriteOnceConfig::default()).await;
+        let (is_fast, paced) = simulation.block_on(host, |reactor| async move {
             let produce = async |log: Log| {
                 for _ in 0..300 {
                     append(&log, batch(1)).await;
@@ -59,9 +63,10 @@ fn a_busy_shard_paces_its_commits_only_on_a_slow_drive() {
                 }
             };
             reactor.for_each(Queue::Client, 4, vec![log; 4], produce).await;
-            manager.device().stats().paced_commits
+            (manager.device().is_fast(), manager.device().stats().paced_commits)
         });
-        assert_eq!(paced > 0, latency == SLOW, "{paced} commits were paced at {latency:?}");
+        assert_eq!(is_fast, latency == FAST);
+        assert!(!is_fast || paced == 0, "{paced} commits were paced");
     }
 }
 

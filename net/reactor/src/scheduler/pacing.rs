@@ -49,16 +49,14 @@ impl Pacing {
     /// time. Only a commit for which the shard has waited shows a slow device.
     pub(crate) fn weigh(&mut self, took: Duration, computed: Duration) {
         let evidence = self.slow_evidence.unwrap_or(EVIDENCE_MAX / 2);
-        self.slow_evidence = Some(if took < FAST_SERVICE {
-            evidence.saturating_sub(4)
+        if took < FAST_SERVICE {
+            self.slow_evidence = Some(evidence.saturating_sub(4));
         } else if took.saturating_sub(computed) >= FAST_SERVICE {
-            (evidence + 1).min(EVIDENCE_MAX)
-        } else if evidence <= EVIDENCE_MAX / 2 {
+            self.slow_evidence = Some((evidence + 1).min(EVIDENCE_MAX));
+        } else if self.is_fast() {
             // Otherwise the rare pauses of a fast device would add up while the shard stays busy.
-            evidence.saturating_sub(1)
-        } else {
-            evidence
-        });
+            self.slow_evidence = Some(evidence.saturating_sub(1));
+        }
     }
 
     /// Returns when a small commit may start. `has_queued`: its entries arrived during the
@@ -131,6 +129,8 @@ mod tests {
     #[test]
     fn a_busy_shard_changes_no_verdict_on_its_device() {
         let (us, mut pacing) = (Duration::from_micros, Pacing::default());
+        pacing.weigh(us(400), us(350));
+        assert!(!pacing.is_fast(), "no commit has been fast");
         for (device_us, is_fast) in [(400, false), (20, true), (150, false)] {
             (0..EVIDENCE_MAX).for_each(|_| pacing.weigh(us(device_us), us(5)));
             for commit in 0..1000 {

@@ -136,7 +136,11 @@ pub(super) fn request_bypass(manager: &LogManager, len: usize) -> bool {
     }
     let shared = &manager.0.writer.write_once;
     let behind = shared.stats().bytes - shared.checkpointed_at.get();
-    request_direct_writes(manager) && behind < UNCHECKPOINTED_JOURNALS_MAX * manager.journal_bytes()
+    // What the journal has grown by counts only once.
+    let configured =
+        manager.0.config.journal.file_bytes * u64::from(manager.0.config.journal.files);
+    let behind_max = (UNCHECKPOINTED_JOURNALS_MAX - 1) * configured + manager.journal_bytes();
+    request_direct_writes(manager) && behind < behind_max
 }
 
 /// Returns whether the checkpoint tells the next startup to expect sync entries and direct writes.

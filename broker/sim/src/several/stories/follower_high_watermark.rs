@@ -53,3 +53,13 @@ fn a_consumer_on_a_follower_does_not_wait_for_the_next_batch() {
         }
     });
 }
+
+#[test]
+fn the_last_follower_that_the_minimum_needs_learns_it_at_once() {
+    let mut brokers = Brokers::serving(1);
+    create(&mut brokers, 2);
+    let (_, follower) = leader_and_follower(&mut brokers);
+    put(&mut brokers, "first");
+    brokers.simulation.run_for(Duration::from_millis(5));
+    assert_eq!(brokers.client_of(follower, async |mut it| high_watermark(&mut it, 0, 0).await), 1);
+}

@@ -7,9 +7,9 @@ use ringlane_batch::{PartitionIndex, TopicId};
 
 use crate::apply::PARTITIONS_PER_COMMAND_MAX;
 use crate::command::{Command, ManualAssignment, NewPartitions, NewTopic, Reassignment};
-use crate::image::{BrokerId, ClusterImage};
+use crate::image::{BrokerId, ClusterImage, Partition};
 use crate::outcome::{CommandError, Outcome};
-use crate::placement::choose_brokers;
+use crate::placement::BrokerLoads;
 
 /// A broker stores this name among its own settings while all its log directories are cordoned.
 /// Only it can tell, because the metadata does not have `log.dirs`.
@@ -57,7 +57,8 @@ pub fn avoid_cordoned(
     let mut open = image.without_topics();
     open.brokers.retain(|id, _| !is_cordoned(image, *id));
     open.note_broker_values();
-    let mut screen = Screen { image, open, room: PARTITIONS_PER_COMMAND_MAX };
+    let mut screen =
+        Screen { image, open, loads: BrokerLoads::of(image), room: PARTITIONS_PER_COMMAND_MAX };
     let errors = match &mut command {
         Command::CreateTopics(topics) => {
             take_refused(topics, |new| screen.topic(new).err().filter(|_| !is_essential(&new.name)))
@@ -88,6 +89,7 @@ struct Screen<'a> {
     image: &'a ClusterImage,
     /// The image without the cordoned brokers.
     open: ClusterImage,
+    loads: BrokerLoads,
     /// How many more partitions the command may create.
     room: usize,
 }
@@ -101,7 +103,7 @@ impl Screen<'_> {
         }
         let count = usize::try_from(new.partition_count).unwrap_or(0);
         let factor = usize::try_from(new.replication_factor).unwrap_or(0);
-        if let Some(chosen) = self.choose(new.id, 0, count, factor)? {
+        if let Some(chosen) = self.choose(new.id, &[], count, factor)? {
             let assignment = |(partition, brokers)| ManualAssignment { partition, brokers };
             new.assignments = (0..).map(PartitionIndex).zip(chosen).map(assignment).collect();
             (new.partition_count, new.replication_factor) = (-1, -1);
@@ -116,7 +118,8 @@ impl Screen<'_> {
         let Some(topic) = self.image.topic(&new.topic) else { return Ok(()) };
         let present = topic.partitions.len();
         let count = usize::try_from(new.total_count).unwrap_or(0).saturating_sub(present);
-        new.assignments = self.choose(topic.id, present, count, topic.replication_factor())?;
+        new.assignments =
+            self.choose(topic.id, &topic.partitions, count, topic.replication_factor())?;
         Ok(())
     }
 
@@ -140,7 +143,7 @@ impl Screen<'_> {
     fn choose(
         &mut self,
         topic: TopicId,
-        first: usize,
+        present: &[Partition],
         count: usize,
         factor: usize,
     ) -> Result<Option<Vec<Vec<BrokerId>>>, CommandError> {
@@ -158,7 +161,7 @@ impl Screen<'_> {
             let most = PARTITIONS_PER_COMMAND_MAX;
             CommandError::PolicyViolation(format!("A request may create {most} partitions."))
         })?;
-        let chosen = choose_brokers(&self.open, topic, first, count, factor);
-        chosen.map(Some).map_err(CommandError::InvalidReplicationFactor)
+        let chosen = self.loads.choose(&self.open, (topic, present), count, factor);
+        chosen.map(Some).map_err(|error| CommandError::InvalidReplicationFactor(error.to_string()))
     }
 }

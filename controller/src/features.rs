@@ -30,8 +30,10 @@ impl MetadataLevel {
     pub const V7: Self = Self(7);
     /// A leader that shuts down hands over, and a new one does not wait for replicas that are down.
     pub const V8: Self = Self(8);
+    /// Places new replicas on the brokers that have the fewest, also in racks that are down.
+    pub const V9: Self = Self(9);
     /// The highest level that this release supports.
-    pub const LATEST: Self = Self::V8;
+    pub const LATEST: Self = Self::V9;
 }
 
 impl fmt::Display for MetadataLevel {

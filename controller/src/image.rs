@@ -15,8 +15,8 @@ use crate::features::MetadataLevel;
 use crate::metadata::{LeaderEpochRecord, TopicIdRecord};
 use crate::record::{RecordKind, RecordTable, RecordValue, Records};
 use settings::BrokerValues;
-pub(crate) use topics::CoreCounts;
 use topics::Topics;
+pub(crate) use topics::{CoreCount, CoreCounts, Successions};
 
 /// A broker's number (`node.id`), not negative.
 #[derive(

@@ -1,16 +1,19 @@
 //! Placement: which brokers hold a partition's replicas, and which core of a broker owns a replica. Pure functions of the
 //! image, so every controller comes to the same answer.
 
+mod brokers;
 mod leaders;
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
+use std::fmt;
 
 use ringlane_batch::TopicId;
 
 use crate::balancing::BrokerMode;
 use crate::image::{BrokerId, ClusterImage, CoreCounts, CoreIndex, Replica};
 
+pub(crate) use brokers::BrokerLoads;
 pub(crate) use leaders::{LeaderCounts, place_by_leader};
 
 /// How many replicas each core of each broker owns. Only the brokers that are asked for are read.
@@ -103,36 +106,25 @@ fn quotas(cores: &[CoreIndex], core_count: u16) -> Vec<u32> {
     quotas
 }
 
-/// The brokers for partitions `first..first + count` of a topic, the preferred leader first.
+/// The brokers for partitions `first..first + count` of a topic below metadata level 9.
 ///
-/// As Kafka's striped placement: leaders go round the live brokers, followers go round the others
-/// with a shift that grows with every lap, so that one broker's failure spreads over all. Where
-/// brokers name racks, the replicas of a partition are in as many racks as there are. Fenced
-/// brokers are used only where the live ones do not suffice. The start, random in Kafka, follows
-/// from the topic's id here.
+/// Leaders go round the live brokers from a start that follows from the topic's id. Followers go
+/// round the others with a shift that grows with every lap, and skip the racks in use. That favours
+/// the first broker of a rack with consecutive ids. Fenced brokers are used only where the live
+/// ones do not suffice.
 ///
 /// # Errors
 /// Kafka's message when there are not that many brokers.
-pub(crate) fn choose_brokers(
+fn choose_brokers(
     image: &ClusterImage,
     topic: TopicId,
     first: usize,
     count: usize,
     replication_factor: usize,
-) -> Result<Vec<Vec<BrokerId>>, String> {
-    let (live, fenced): (Vec<_>, Vec<_>) = candidates(image, replication_factor)
-        .into_iter()
-        .partition(|&broker| image.is_live(broker));
-    if live.is_empty() {
-        return Err("All brokers are currently fenced.".to_owned());
-    }
-    let registered = live.len() + fenced.len();
-    if replication_factor > registered {
-        return Err(format!(
-            "The target replication factor of {replication_factor} cannot be reached because only {registered} \
-             broker(s) are registered."
-        ));
-    }
+) -> Result<Vec<Vec<BrokerId>>, TooFewBrokers> {
+    let all = candidates(image, replication_factor);
+    check_candidates(image, &all, replication_factor)?;
+    let (live, fenced): (Vec<_>, Vec<_>) = all.into_iter().partition(|&id| image.is_live(id));
     let start = topic.0.iter().fold(0, |sum, &byte| sum + usize::from(byte));
     let from_live = replication_factor.min(live.len());
     let racks = racks(image, &live);
@@ -145,6 +137,40 @@ pub(crate) fn choose_brokers(
             chosen
         })
         .collect())
+}
+
+fn check_candidates(
+    image: &ClusterImage,
+    all: &[BrokerId],
+    replication_factor: usize,
+) -> Result<(), TooFewBrokers> {
+    if !all.iter().any(|id| image.is_live(*id)) {
+        Err(TooFewBrokers::AllFenced)
+    } else if replication_factor > all.len() {
+        Err(TooFewBrokers::Registered { registered: all.len(), replication_factor })
+    } else {
+        Ok(())
+    }
+}
+
+/// Why a partition cannot be placed. Displays as Kafka's message.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum TooFewBrokers {
+    AllFenced,
+    Registered { registered: usize, replication_factor: usize },
+}
+
+impl fmt::Display for TooFewBrokers {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::AllFenced => f.write_str("All brokers are currently fenced."),
+            Self::Registered { registered, replication_factor } => write!(
+                f,
+                "The target replication factor of {replication_factor} cannot be reached because \
+                 only {registered} broker(s) are registered."
+            ),
+        }
+    }
 }
 
 /// Returns the brokers that are not being decommissioned, or all if those do not suffice.

@@ -4,6 +4,7 @@ pub(super) mod balance;
 mod elect;
 mod features;
 pub(super) mod quorum;
+mod racks;
 mod recover;
 mod restart;
 mod state;

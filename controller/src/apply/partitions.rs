@@ -150,7 +150,6 @@ fn create(
     new: &NewPartitions,
 ) -> Result<(), CommandError> {
     let topic = image.topic(&new.topic).ok_or_else(CommandError::unknown_topic)?;
-    let present = topic.partitions.len();
     let additional = additional_count(topic, new)?;
     placer.check_room(additional)?;
     // Releases without level 3 also count the replicas that a reassignment removes.
@@ -164,8 +163,9 @@ fn create(
             check_manual(image, assignments, additional, replicas)?;
             assignments.clone()
         }
-        None => placement::choose_brokers(image, topic.id, present, additional, replicas)
-            .map_err(CommandError::InvalidReplicationFactor)?,
+        None => placement::BrokerLoads::of(image)
+            .choose(image, (topic.id, &topic.partitions), additional, replicas)
+            .map_err(|error| CommandError::InvalidReplicationFactor(error.to_string()))?,
     };
     let added =
         placer.partitions(image, &topic.partitions, assignments, new.assignments.is_none())?;

@@ -75,11 +75,13 @@ fn chosen_brokers(
         return Err(CommandError::InvalidPartitions(message.to_owned()));
     }
     placer.check_room(count)?;
-    placement::choose_brokers(image, new.id, 0, count, replicas).map_err(|message| {
-        CommandError::InvalidReplicationFactor(format!(
-            "Unable to replicate the partition {replicas} time(s): {message}"
-        ))
-    })
+    placement::BrokerLoads::of(image).choose(image, (new.id, &[]), count, replicas).map_err(
+        |message| {
+            CommandError::InvalidReplicationFactor(format!(
+                "Unable to replicate the partition {replicas} time(s): {message}"
+            ))
+        },
+    )
 }
 
 /// Brokers that the client chose, once they pass Kafka's checks.

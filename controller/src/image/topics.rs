@@ -1,6 +1,7 @@
 //! The topics of an image, in persistent maps: a change copies one path of each, so it costs the
 //! same beside any number of other topics.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use imbl::OrdMap;
@@ -17,8 +18,12 @@ pub(crate) struct Topics {
     pub(super) name_by_id: OrdMap<TopicId, Arc<str>>,
     name_by_unified: OrdMap<Arc<str>, Arc<str>>,
     counts: CoreCounts,
+    successions: Successions,
     pub(super) partition_count: usize,
 }
+
+/// How many partitions have these two brokers as their first and their second replica, if any do.
+pub(crate) type Successions = OrdMap<(BrokerId, BrokerId), u32>;
 
 /// Has only cores that own a replica, so that equal topics give equal counts.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -39,6 +44,18 @@ impl CoreCounts {
         }
         all
     }
+
+    /// Returns the sums over the cores of each broker.
+    pub(crate) fn by_broker(&self) -> BTreeMap<BrokerId, CoreCount> {
+        let mut all = BTreeMap::<BrokerId, CoreCount>::new();
+        for ((broker, _), count) in &self.0 {
+            let sum = all.entry(*broker).or_default();
+            sum.replicas += count.replicas;
+            sum.preferred_leaders += count.preferred_leaders;
+            sum.second_replicas += count.second_replicas;
+        }
+        all
+    }
 }
 
 /// What one core owns. Placement would otherwise count all partitions for each new one.
@@ -46,19 +63,40 @@ impl CoreCounts {
 pub(crate) struct CoreCount {
     pub(crate) replicas: u32,
     pub(crate) preferred_leaders: u32,
+    pub(crate) second_replicas: u32,
+}
+
+impl CoreCount {
+    /// Counts a replica at `position` in its partition, or with a `step` of -1 takes it out.
+    pub(crate) fn add(&mut self, position: usize, step: i32) {
+        add(&mut self.replicas, step);
+        match position {
+            0 => add(&mut self.preferred_leaders, step),
+            1 => add(&mut self.second_replicas, step),
+            _ => {}
+        }
+    }
+}
+
+fn add(count: &mut u32, step: i32) {
+    *count = count.checked_add_signed(step).expect("it was counted before");
 }
 
 impl Topics {
     /// Adds a partition's replicas to the counts, or with a `step` of -1 takes them out.
     fn count(&mut self, replicas: &[Replica], step: i32) {
-        let moved = |count: u32| count.checked_add_signed(step).expect("it was counted before");
+        if let [first, second, ..] = replicas {
+            let key = (first.broker, second.broker);
+            let count = self.successions.entry(key).or_default();
+            add(count, step);
+            if *count == 0 {
+                self.successions.remove(&key);
+            }
+        }
         for (index, replica) in replicas.iter().enumerate() {
             let key = (replica.broker, replica.core);
             let count = self.counts.0.entry(key).or_default();
-            count.replicas = moved(count.replicas);
-            if index == 0 {
-                count.preferred_leaders = moved(count.preferred_leaders);
-            }
+            count.add(index, step);
             if count.replicas == 0 {
                 self.counts.0.remove(&key);
             }
@@ -89,11 +127,16 @@ impl ClusterImage {
         self.topics.counts.clone()
     }
 
+    pub(crate) fn successions(&self) -> Successions {
+        self.topics.successions.clone()
+    }
+
     /// Returns whether the counts are those of the partitions.
     pub(crate) fn has_true_counts(&self) -> bool {
         let mut fresh = Topics::default();
         self.topics().for_each(|topic| fresh.recount(&[], &topic.partitions));
         (&fresh.counts, fresh.partition_count) == (&self.topics.counts, self.partition_count())
+            && fresh.successions == self.topics.successions
     }
 
     /// Adds a topic or replaces the one of that id.

@@ -69,7 +69,9 @@ fn followers_shift_with_every_lap_and_avoid_the_racks_in_use() {
 
 #[test]
 fn too_few_brokers_are_refused_in_kafkas_words() {
-    let of = |image, replicas| choose_brokers(&image, TopicId([7; 16]), 0, 1, replicas);
+    let of = |image, replicas| {
+        choose_brokers(&image, TopicId([7; 16]), 0, 1, replicas).map_err(|it| it.to_string())
+    };
     let message = "The target replication factor of 3 cannot be reached because only 2 broker(s) are registered.";
     assert_eq!(of(brokers(1, 1), 3), Err(message.to_owned()));
     assert_eq!(of(brokers(0, 2), 1), Err("All brokers are currently fenced.".to_owned()));

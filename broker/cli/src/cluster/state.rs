@@ -10,6 +10,7 @@ use ringlane_client::{NodeId, PartitionInfo};
 use serde_json::{Value, json};
 
 use super::quorum::{Voter, VoterState};
+use super::racks;
 use crate::escape;
 use crate::output::{Table, list};
 
@@ -289,6 +290,11 @@ impl State {
         if !self.moving.is_empty() {
             text.push_str(&format!("\n{}", moving(&self.moving)));
         }
+        let crowded = racks::crowded(&self.cluster, &self.partitions, &self.moving);
+        if !crowded.is_empty() {
+            let shown = if all { crowded.len() } else { SHOWN };
+            text.push_str(&format!("\n{}", racks::text(&crowded, shown)));
+        }
         let cases = self.cases();
         let hidden: String = self.hidden_faults().map(|it| escape::line(&it.text) + "\n").collect();
         if !cases.is_empty() || !self.lacks_controller() && hidden.is_empty() {
@@ -340,6 +346,7 @@ impl State {
                 "replicas": moving.replicas, "adding": moving.adding, "removing": moving.removing,
             })
         });
+        let crowded = racks::crowded(&self.cluster, &self.partitions, &self.moving);
         json!({
             "cluster": self.cluster.id,
             "healthy": self.faults().is_empty(),
@@ -354,6 +361,7 @@ impl State {
                 "faulty_leader": with(Problem::FaultyLeader),
                 "below_min_isr": ([Problem::BelowMinIsr, Problem::BelowMajority].map(with).concat()),
                 "out_of_sync": with(Problem::OutOfSync),
+                "in_too_few_racks": racks::json(&crowded),
             },
             "moving": moving.collect::<Vec<_>>(),
         })
@@ -594,6 +602,23 @@ mod tests {
         assert_eq!(state.faults(), ["voter 9 is down"]);
         assert!(state.text(false).contains("9           voter   5        down\n"));
         assert_eq!(state.json()["quorum"]["voters"][1]["state"], "down");
+    }
+
+    #[test]
+    fn a_partition_that_could_span_more_racks_is_named_and_is_no_fault() {
+        let on =
+            |ids: &[NodeId]| PartitionInfo { replicas: ids.to_vec(), ..partition(Some(1), ids) };
+        let mut state = state(vec![on(&[1, 3]), on(&[1, 2]), on(&[1, 2, 3]), on(&[1])]);
+        let broker = |(id, rack): (NodeId, &str)| BrokerDescription {
+            id,
+            rack: Some(rack.into()),
+            ..state.cluster.brokers[0].clone()
+        };
+        state.cluster.brokers = [(1, "a"), (2, "a"), (3, "b")].map(broker).to_vec();
+        let named =
+            json!([{ "topic": "t", "partition": 1, "replicas": [1, 2], "racks": ["a", "a"] }]);
+        assert_eq!(state.json()["partitions"]["in_too_few_racks"], named);
+        assert!(state.text(false).contains("1,2       a,a\n") && state.faults().is_empty());
     }
 
     #[test]

@@ -22,7 +22,7 @@ use crate::outcome::Outcome;
 use crate::raft::{
     self, Heartbeat, HeartbeatReply, Node, Published, Quorum, QuorumDescription, features,
 };
-use crate::transport::{NoTransport, Transport};
+use crate::transport::{Connection, NoTransport, Transport};
 
 /// The controller of this broker. Cheap to clone; stays on the shard that started it.
 #[derive(Clone)]
@@ -133,7 +133,39 @@ impl Controller {
     /// Answers a message of another controller, as [`Transport`] brought it.
     #[inline(never)]
     pub fn answer<'a>(&'a self, message: &'a [u8]) -> LocalFuture<'a, Vec<u8>> {
-        Box::pin(async move { self.0.node.answer(message).await })
+        Box::pin(async move { self.0.node.answer(message, None).await })
+    }
+
+    /// Like [`Controller::answer`]. A broker is not fenced for a reported exit while the
+    /// `connection` of its heartbeats is open.
+    #[inline(never)]
+    pub fn answer_on<'a>(
+        &'a self,
+        connection: Connection,
+        message: &'a [u8],
+    ) -> LocalFuture<'a, Vec<u8>> {
+        Box::pin(async move { self.0.node.answer(message, Some(connection)).await })
+    }
+
+    /// Has a broker fenced because its process has exited, unless the active controller finds that
+    /// it runs.
+    ///
+    /// # Errors
+    /// As [`Controller::submit`], and if the broker runs.
+    #[inline(never)]
+    pub fn report_exit(
+        &self,
+        broker: BrokerId,
+        epoch: i64,
+    ) -> LocalFuture<'_, Result<(), ControllerError>> {
+        let command = Command::FenceBroker { broker, epoch, fenced: true };
+        Box::pin(async move { self.0.node.propose(command.into(), true).await.map(drop) })
+    }
+
+    /// Ready when the members of the quorum, their votes or their addresses differ from now.
+    #[inline(never)]
+    pub fn members_changed(&self) -> LocalFuture<'_, ()> {
+        Box::pin(self.0.node.members_changed())
     }
 
     /// Tells the active controller that a broker lives, and hears what it thinks of it.

@@ -17,6 +17,7 @@ mod growth;
 mod image;
 mod leader_election;
 mod leader_record;
+mod lease;
 mod log_ends;
 mod member;
 mod metadata;
@@ -74,5 +75,5 @@ pub use slack::{
 };
 pub use topic_name::validate as validate_topic_name;
 pub use transition::{Fence, Transition};
-pub use transport::{Answer, CallError, Lane, Transport};
+pub use transport::{Answer, CallError, Connection, Lane, Transport};
 pub use unsynced::{UnsyncedTopic, unsynced_topics};

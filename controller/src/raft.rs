@@ -4,6 +4,7 @@
 mod answering;
 mod describe;
 mod election;
+mod exits;
 pub(crate) mod features;
 mod liveness;
 mod membership;
@@ -14,6 +15,7 @@ mod recovery;
 mod rpc;
 mod runtime;
 mod store;
+mod timers;
 mod types;
 
 pub(crate) use describe::describe_quorum;

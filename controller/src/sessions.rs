@@ -84,6 +84,14 @@ impl Sessions {
         (session.heard, session.was_heard) = (now, true);
     }
 
+    /// Lets a session run from `heard`, before this controller became active, unless the broker has
+    /// sent a heartbeat since.
+    pub(crate) fn inherit(&mut self, broker: BrokerId, heard: Instant) {
+        if let Some(session) = self.0.get_mut(&broker).filter(|it| !it.was_heard) {
+            session.heard = session.heard.min(heard);
+        }
+    }
+
     /// Judges the metadata of a broker that was just heard of.
     pub(crate) fn judge_progress(
         &mut self,

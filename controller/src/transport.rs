@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::pin::Pin;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use crate::image::Endpoint;
@@ -28,6 +29,24 @@ pub enum Lane {
 pub trait Transport {
     /// Sends `message` to the controller at `endpoint`.
     fn call(&self, endpoint: &Endpoint, lane: Lane, message: Vec<u8>, timeout: Duration) -> Answer;
+}
+
+/// Stands for a connection that another node has opened. The connection counts as open while the
+/// value from [`Connection::open`] lives.
+#[derive(Clone, Debug)]
+pub struct Connection(Weak<()>);
+
+impl Connection {
+    /// Returns a new one, after the value that keeps it open.
+    pub fn open() -> (impl Sized, Self) {
+        let open = Arc::new(());
+        let connection = Self(Arc::downgrade(&open));
+        (open, connection)
+    }
+
+    pub(crate) fn is_open(&self) -> bool {
+        self.0.strong_count() > 0
+    }
 }
 
 /// Why there is no answer.

@@ -11,6 +11,7 @@ mod membership {
 }
 
 mod liveness {
+    mod overload;
     mod progress;
 }
 

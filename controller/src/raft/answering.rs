@@ -7,6 +7,7 @@ use openraft::raft::{
 
 use super::describe;
 use super::election;
+use super::exits::STILL_RUNS;
 use super::features;
 use super::membership::leaving;
 use super::membership::voters;
@@ -24,10 +25,11 @@ use crate::extension::{Extension, Proposal};
 use crate::outcome::{CommandError, Outcome};
 use crate::progress::{Currency, Progress};
 use crate::record::RecordChange;
+use crate::transport::Connection;
 
 impl Node {
     /// Answers one message of another controller.
-    pub(crate) async fn answer(&self, message: &[u8]) -> Vec<u8> {
+    pub(crate) async fn answer(&self, message: &[u8], connection: Option<Connection>) -> Vec<u8> {
         let (Trailer { sender, progress, .. }, envelope) = self.decode(message).await;
         let reply = match (envelope, self.0.network.accept(sender.as_ref())) {
             (Err(error), _) => Reply::Failed(format!("no valid message: {error:?}")),
@@ -38,6 +40,7 @@ impl Node {
             }
             (Ok(_), Err(why)) => Reply::Failed(why),
             (Ok(Envelope { question: Question::Heartbeat(heartbeat), .. }), Ok(())) => {
+                self.0.exits.note_heartbeat(heartbeat.broker, connection);
                 let contact = sender.map(|sender| self.0.network.contact(sender.id));
                 let gets_snapshot = contact.is_some_and(|contact| contact.gets_snapshot);
                 let progress = progress.map(|progress| progress.with_snapshot(gets_snapshot));
@@ -73,6 +76,7 @@ impl Node {
             && Vote::from(*leader) >= election::current_vote(self)
         {
             self.0.confirmed.set(has_majority.then(|| (leader.node, self.0.reactor.now())));
+            self.0.lease.borrow_mut().heard_from(leader.node, has_majority, self.0.reactor.now());
         }
     }
 
@@ -174,17 +178,18 @@ impl Node {
         is_transfer: bool,
         is_trial: bool,
     ) -> Result<Reply, String> {
-        let has_ended = |(id, _): (u64, _)| self.0.ended.borrow().contains(&node_of(id));
         let request = VoteRequest::<TypeConfig> {
             vote: candidate.into(),
             last_log_id: last.map(Into::into),
-            leadership_transfer: is_transfer || self.active().is_some_and(has_ended),
+            leadership_transfer: is_transfer || election::is_leader_lost(self),
         };
-        // openraft's pre-vote honours the leader's lease even then.
+        // openraft's pre-vote honours the leader's lease even then. A candidate with a longer log
+        // learns of a higher term only in the real vote.
         let would_grant = is_trial
             && request.leadership_transfer
             && request.last_log_id >= self.last_log_id()
-            && request.vote >= election::current_vote(self);
+            && (request.vote >= election::current_vote(self)
+                || request.last_log_id > self.last_log_id());
         let raft = &self.0.raft;
         let response =
             if is_trial { raft.pre_vote(request).await } else { raft.vote(request).await };
@@ -236,6 +241,12 @@ impl Node {
 
     /// Replicates and applies a command that another broker was asked for.
     async fn apply_for(&self, command: Proposal) -> Result<Reply, String> {
+        if self.lacks_majority() {
+            return Ok(Reply::NotActive(self.active()));
+        }
+        if self.is_active() && self.0.exits.refutes(&command, &self.membership()).await {
+            return Err(STILL_RUNS.to_owned());
+        }
         let written = self.in_time(self.0.raft.client_write(command.clone())).await;
         match written.map_err(|error| error.to_string())? {
             Ok(written) => {
@@ -288,10 +299,11 @@ impl Node {
         } else if let (Currency::Stalled(stall), false) = (currency, is_fenced) {
             tracing::warn!(
                 broker = broker.0,
-                "a broker's metadata is behind, so others take over what it led: {stall}"
+                "a broker's metadata is behind, so it is fenced: {stall}"
             );
             Some(Command::FenceBroker { broker, epoch, fenced: true })
         } else if is_ready && !is_stopping && is_fenced && currency == Currency::Current {
+            tracing::info!(broker = broker.0, "a broker is ready, and is no longer fenced");
             Some(Command::FenceBroker { broker, epoch, fenced: false })
         } else {
             None

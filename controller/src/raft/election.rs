@@ -1,5 +1,5 @@
-//! Elections that do not wait for Raft's timeout: at startup, and when the process of the active
-//! controller has exited.
+//! Elections: at startup, when the process of the active controller has exited, and when its lease
+//! has expired.
 //!
 //! openraft starts no pre-vote while the old leader's lease runs, so this module holds its own. A
 //! voter that cannot win thus never raises its term.
@@ -12,6 +12,7 @@ use openraft::raft::VoteRequest;
 use openraft::rt::WatchReceiver;
 
 use super::node::{LOOK_INTERVAL, Node, stopped};
+use super::store::identity::node_of;
 use super::store::records::{Ballot, LogIdRecord};
 use super::types::Vote;
 use crate::error::ControllerError;
@@ -21,6 +22,34 @@ const ELECTION_TIME: Duration = Duration::from_millis(200);
 
 /// How long a voter leaves the election to the candidate that it voted for.
 const DEFERENCE: Duration = Duration::from_secs(1);
+
+/// How much later each next voter stands for election.
+pub(super) const ELECTION_STEP: Duration = Duration::from_millis(100);
+
+/// Sets whether this node stands for election after a timeout.
+pub(super) fn allow(node: &Node, is_allowed: bool) {
+    node.0.may_elect.set(is_allowed);
+    node.0.raft.runtime_config().elect(is_allowed);
+}
+
+/// Returns how long this voter leaves the succession of `leader` to those with a lower `node.id`.
+pub(super) fn turn(node: &Node, leader: Option<i32>) -> Duration {
+    let is_before = |other: &i32| {
+        *other < node.0.member.node
+            && Some(*other) != leader
+            && !node.0.ended.borrow().contains(other)
+    };
+    ELECTION_STEP * node.membership().voter_ids().map(node_of).filter(is_before).count() as u32
+}
+
+/// Returns whether this voter has given up its leader, which may be itself.
+pub(super) fn is_leader_lost(node: &Node) -> bool {
+    match node.active() {
+        Some((id, _)) if id == node.0.id => node.lacks_majority(),
+        Some((id, _)) if node.0.ended.borrow().contains(&node_of(id)) => true,
+        _ => node.0.reactor.now() >= node.0.lease.borrow().expires(),
+    }
+}
 
 /// Returns how many terms a quorum skips when all of it starts. Its files may be restored copies,
 /// and in the next term it would reuse log ids under which other nodes hold other entries.

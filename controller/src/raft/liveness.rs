@@ -1,5 +1,5 @@
-//! What a controller does by the clock: heartbeats as long as it has others, an election where the
-//! active controller's process has ended, and an end to the sessions of brokers that are silent.
+//! What a controller does when others fail: an election where the active controller's process has
+//! ended, and an end to the sessions of brokers that are silent.
 
 use std::rc::{Rc, Weak};
 use std::time::Duration;
@@ -8,13 +8,16 @@ use openraft::errors::Fatal;
 use openraft::rt::WatchReceiver;
 use ringlane_reactor::{Backoff, Instant, Queue};
 
-use super::election;
+use super::election::{self, ELECTION_STEP};
 use super::node::{Inner, LOOK_INTERVAL, Node};
 use super::store::identity::node_of;
+use super::timers;
 use crate::command::Command;
+use crate::image::BrokerId;
+use crate::lease::{HEARTBEAT_INTERVAL, LATE, LEASE};
 
-/// How much later each next voter tries to become the active controller.
-const ELECTION_STEP: Duration = Duration::from_millis(100);
+/// How long the last controller has to respond to its successor, before its silence counts.
+const PREDECESSOR_GRACE: Duration = Duration::from_millis(300);
 
 /// How often a controller that hands over looks whether another one is active.
 const HANDOVER_LOOKS: u32 = 100;
@@ -24,6 +27,8 @@ impl Node {
     pub(super) fn keep_time(&self) {
         let reactor = &self.0.reactor;
         reactor.spawn(Queue::Controller, tick_with_others(Rc::downgrade(&self.0))).detach();
+        reactor.spawn(Queue::Controller, timers::send_heartbeats(Rc::downgrade(&self.0))).detach();
+        reactor.spawn(Queue::Controller, timers::watch_leader(Rc::downgrade(&self.0))).detach();
         reactor.spawn(Queue::Controller, exit_on_failure(Rc::downgrade(&self.0))).detach();
         reactor.spawn(Queue::Controller, fence_silent_brokers(Rc::downgrade(&self.0))).detach();
     }
@@ -79,16 +84,11 @@ async fn succeed(node: Node, ended: i32) {
     if !voters.contains(&node.0.id) {
         return;
     }
-    let is_before = |id: &u64| {
-        let other = node_of(*id);
-        other < node.0.member.node && !node.0.ended.borrow().contains(&other)
-    };
     let is_missing = || {
         let has_ended = node.0.ended.borrow().contains(&ended);
         has_ended && node.active().is_none_or(|(id, _)| node_of(id) == ended)
     };
-    let rank = voters.iter().filter(|id| is_before(id)).count() as u32;
-    node.0.reactor.sleep(ELECTION_STEP * rank).await;
+    node.0.reactor.sleep(election::turn(&node, Some(ended))).await;
     // The others may notice the exit later, and refuse their votes until then.
     let mut backoff = Backoff::new(LOOK_INTERVAL, ELECTION_STEP * 2);
     while is_missing() && node.is_running() {
@@ -123,7 +123,7 @@ async fn exit_on_failure(node: Weak<Inner>) {
     }
 }
 
-/// Switches heartbeats and election timeouts on while there are several controllers.
+/// Switches openraft's own timers on while there are several controllers.
 async fn tick_with_others(node: Weak<Inner>) {
     let Some(mut metrics) = node.upgrade().map(|node| node.raft.server_metrics()) else { return };
     loop {
@@ -142,7 +142,7 @@ async fn tick_with_others(node: Weak<Inner>) {
 /// controller and has others beside it.
 async fn fence_silent_brokers(node: Weak<Inner>) {
     let Some(mut metrics) = node.upgrade().map(|node| node.raft.server_metrics()) else { return };
-    let mut was_extended = false;
+    let (mut was_extended, mut is_new) = (false, true);
     loop {
         let Some(inner) = node.upgrade() else { return };
         let has_others = {
@@ -150,12 +150,16 @@ async fn fence_silent_brokers(node: Weak<Inner>) {
             metrics.state.is_leader() && metrics.membership_config.nodes().count() > 1
         };
         if !has_others {
+            is_new = true;
             *inner.sessions.borrow_mut() = Default::default();
             drop(inner);
             if metrics.changed().await.is_err() {
                 return;
             }
             continue;
+        }
+        if std::mem::take(&mut is_new) {
+            inherit_silence(&Node(inner.clone())).await;
         }
         if !Node(inner.clone()).has_majority() {
             // It accepts no heartbeats now, so their absence says nothing about the brokers.
@@ -166,7 +170,10 @@ async fn fence_silent_brokers(node: Weak<Inner>) {
         let timing = inner.timing.get();
         let timeout = inner.sessions.borrow().timeout(now, timing);
         let is_extended = timeout > timing.timeout;
-        if !std::mem::replace(&mut was_extended, is_extended) && is_extended {
+        let has_changed = std::mem::replace(&mut was_extended, is_extended) != is_extended;
+        if has_changed && !is_extended {
+            tracing::info!("sessions last {timeout:?} again");
+        } else if has_changed {
             tracing::warn!(
                 "heartbeats of several brokers are late, so sessions last {timeout:?} for now; \
                  check the CPU and the network of the brokers and of this controller"
@@ -179,7 +186,34 @@ async fn fence_silent_brokers(node: Weak<Inner>) {
         pause.await;
         let Some(inner) = node.upgrade() else { return };
         let now = inner.reactor.now();
-        inner.sessions.borrow_mut().extend(now.saturating_since(due), now);
+        // A late majority is no better evidence than none, although a long lease bridges it.
+        let is_late = |at| now >= at + LATE && inner.lease.borrow().length(at) > LEASE;
+        let is_late = Node(inner.clone()).acknowledged().is_some_and(is_late);
+        let excused = if is_late { timing.timeout / 10 } else { Duration::ZERO };
+        inner.sessions.borrow_mut().extend(now.saturating_since(due) + excused, now);
+    }
+}
+
+/// Lets the session of the last controller's broker run from when this one last heard that node, so
+/// that it has run during the election. After a long election or under overload, the silence may
+/// have been the quorum's.
+async fn inherit_silence(node: &Node) {
+    let (reactor, lease) = (&node.0.reactor, *node.0.lease.borrow());
+    let Some((id, heard)) = lease.last_heard() else { return };
+    let is_recent = || reactor.now() < heard + 2 * LEASE && lease.length(heard) == LEASE;
+    while is_recent() && node.lacks_majority() {
+        reactor.sleep(LOOK_INTERVAL).await;
+    }
+    let (elected, timing) = (reactor.now(), node.0.timing.get());
+    // This begins the sessions of all brokers.
+    fence_expired(&node.0, elected).await;
+    reactor.sleep(PREDECESSOR_GRACE).await;
+    let stall = reactor.now().saturating_since(elected + PREDECESSOR_GRACE);
+    node.0.sessions.borrow_mut().extend(stall, reactor.now());
+    if is_recent() && node.0.network.contact(id).responded.is_none_or(|at| at < heard) {
+        // A broker sends more heartbeats than a controller, so it could have been heard later.
+        let heard = heard + HEARTBEAT_INTERVAL.saturating_sub(timing.heartbeat_interval) + stall;
+        node.0.sessions.borrow_mut().inherit(BrokerId(node_of(id)), heard);
     }
 }
 
@@ -189,7 +223,10 @@ async fn fence_expired(inner: &Inner, now: Instant) {
     let expired =
         || inner.sessions.borrow_mut().expired(&inner.published.image(), now, inner.timing.get());
     for (broker, epoch) in expired().into_iter().filter(|it| expired().contains(it)) {
-        tracing::warn!(broker = broker.0, "a broker is silent: others take over what it led");
+        tracing::warn!(
+            broker = broker.0,
+            "a broker is silent, so it is fenced: others take over what it led"
+        );
         let command = Command::FenceBroker { broker, epoch, fenced: true };
         if inner.raft.client_write(command.into()).await.is_err() {
             return;

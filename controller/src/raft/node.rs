@@ -14,12 +14,13 @@ use openraft::{Config, Raft, ServerState, SnapshotPolicy};
 use ringlane_reactor::{Disk, Either, Instant, Reactor, race};
 
 use super::election;
+use super::exits::{Exits, STILL_RUNS};
 use super::membership::leaving;
 use super::membership::voters;
 use super::merging::Merger;
 use super::rpc::lineage::Lineage;
 use super::rpc::message::{Heartbeat, HeartbeatReply, Joiner, Question, Reply};
-use super::rpc::network::Network;
+use super::rpc::network::{Network, PATIENT_TIMEOUT};
 use super::store::generation;
 use super::store::identity::{self, node_of};
 use super::store::log::LogStore;
@@ -33,6 +34,7 @@ use crate::error::{ControllerError, io_error};
 use crate::extension::Proposal;
 use crate::features::NodeFeatures;
 use crate::image::BrokerId;
+use crate::lease::{LEASE, Lease, OVERLOADED_LEASE};
 use crate::member::Member;
 use crate::options::{Options, QuorumState, Voter};
 use crate::outcome::Outcome;
@@ -48,9 +50,6 @@ pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How often a controller that knows no active one looks again.
 pub(super) const LOOK_INTERVAL: Duration = Duration::from_millis(10);
-
-/// How long a leader counts as active after a majority last acknowledged it.
-pub(super) const LEASE: Duration = Duration::from_secs(2);
 
 /// openraft at work. Clones share it.
 #[derive(Clone)]
@@ -74,6 +73,10 @@ pub(super) struct Inner {
     pub(super) lineage: Rc<Lineage>,
     /// The leader that last sent this node a request while it had a majority, and when.
     pub(super) confirmed: Cell<Option<(u64, Instant)>>,
+    pub(super) lease: RefCell<Lease>,
+    /// Whether it has checked that it belongs to the listed controllers.
+    pub(super) may_elect: Cell<bool>,
+    pub(super) exits: Exits,
     /// When this node last granted its vote.
     pub(super) voted_at: Cell<Option<Instant>>,
     /// Whether a change of the membership is in progress.
@@ -121,6 +124,7 @@ impl Node {
             id,
             member,
             raft: raft.await.map_err(stopped)?,
+            exits: Exits::new(reactor, network.clone(), published.clone()),
             network,
             published,
             timing: Cell::new(Timing {
@@ -132,6 +136,8 @@ impl Node {
             features: RefCell::default(),
             lineage,
             confirmed: Cell::default(),
+            lease: RefCell::new(Lease::new(reactor.now())),
+            may_elect: Cell::default(),
             voted_at: Cell::default(),
             is_changing: Cell::default(),
             arrivals: RefCell::default(),
@@ -188,18 +194,33 @@ impl Node {
 
     /// Whether this node leads and can commit. openraft's leader never steps down by itself.
     pub(super) fn has_majority(&self) -> bool {
+        let takes_part = self.is_running() && !self.0.lineage.is_excluded();
+        takes_part && self.is_active() && !self.lacks_majority()
+    }
+
+    /// Whether this node leads, but no majority has acknowledged that within the lease.
+    pub(super) fn lacks_majority(&self) -> bool {
+        self.is_active() && !self.acknowledged().is_some_and(|at| self.is_within_lease(at))
+    }
+
+    /// When this leader sent the last request that a majority has acknowledged.
+    pub(super) fn acknowledged(&self) -> Option<Instant> {
+        if self.is_only_voter() {
+            return Some(self.0.reactor.now());
+        }
         let metrics = self.0.raft.metrics();
         let acked = openraft::rt::WatchReceiver::borrow_watched(&metrics).last_quorum_acked;
-        let is_acked = acked.is_some_and(|at| self.0.reactor.now() < at.into_inner().0 + LEASE);
-        let takes_part = self.is_running() && !self.0.lineage.is_excluded();
-        takes_part && self.is_active() && (is_acked || self.is_only_voter())
+        acked.map(|at| at.into_inner().0)
+    }
+
+    fn is_within_lease(&self, since: Instant) -> bool {
+        self.0.reactor.now() < since + self.0.lease.borrow().length(since)
     }
 
     /// The active controller, if it is known to have had a majority within the lease.
     pub(super) fn confirmed_active(&self) -> Option<(u64, Member)> {
         self.active().filter(|&(id, _)| {
-            let is_recent =
-                |(leader, at): (u64, Instant)| leader == id && self.0.reactor.now() < at + LEASE;
+            let is_recent = |(leader, at): (u64, Instant)| leader == id && self.is_within_lease(at);
             if id == self.0.id {
                 self.has_majority()
             } else {
@@ -225,6 +246,18 @@ impl Node {
         let metrics = self.0.raft.server_metrics();
         let metrics = openraft::rt::WatchReceiver::borrow_watched(&metrics);
         metrics.membership_config.clone()
+    }
+
+    /// See [`crate::Controller::members_changed`].
+    pub(crate) fn members_changed(&self) -> impl Future<Output = ()> {
+        let (before, mut metrics) = (self.membership(), self.0.raft.server_metrics());
+        async move {
+            while self.membership() == before {
+                if openraft::rt::WatchReceiver::changed(&mut metrics).await.is_err() {
+                    return std::future::pending().await;
+                }
+            }
+        }
     }
 
     pub(crate) fn voters(&self) -> Vec<BrokerId> {
@@ -272,7 +305,16 @@ impl Node {
         &self,
         command: impl Into<Proposal>,
     ) -> Result<Outcome, ControllerError> {
-        let command = command.into();
+        self.propose(command.into(), false).await
+    }
+
+    /// Like [`Self::submit`]. The active controller checks the reports of exits that other nodes
+    /// send, and one of its own node if this `is_report`.
+    pub(crate) async fn propose(
+        &self,
+        command: Proposal,
+        is_report: bool,
+    ) -> Result<Outcome, ControllerError> {
         if let Proposal::Extension(extension) = &command
             && let Err(error) = check_level(&self.0.published.image(), extension)
         {
@@ -280,6 +322,16 @@ impl Node {
         }
         let deadline = self.0.reactor.now() + SUBMIT_TIMEOUT;
         loop {
+            if self.lacks_majority() {
+                self.look_again(deadline).await?;
+                continue;
+            }
+            if is_report
+                && self.is_active()
+                && self.0.exits.refutes(&command, &self.membership()).await
+            {
+                return Err(ControllerError::Refused(STILL_RUNS.to_owned()));
+            }
             let forward = match self.in_time(self.0.raft.client_write(command.clone())).await? {
                 Ok(written) => {
                     self.note_applied(&command, &written.data);
@@ -320,6 +372,14 @@ impl Node {
         let Proposal::Command(command) = command else { return };
         if let (Command::UnregisterBroker { broker }, Outcome::Done) = (command, outcome) {
             leaving::forget_later(self, broker.0);
+        }
+        if let (Command::RegisterBroker(new), Outcome::BrokerRegistered { .. }) = (command, outcome)
+            && new.fenced
+        {
+            tracing::info!(
+                broker = new.broker.0,
+                "a broker has started, and is fenced until its logs are open"
+            );
         }
     }
 
@@ -368,11 +428,15 @@ impl Node {
         heartbeat: Heartbeat,
     ) -> Result<HeartbeatReply, ControllerError> {
         if let Some(reply) = self.hear(heartbeat, None).await {
-            return Ok(reply);
+            // The other voters may have a short lease, so this broker has to ask if it is cut off.
+            let is_sure = self.acknowledged().is_some_and(|at| self.0.reactor.now() < at + LEASE);
+            return if is_sure { Ok(reply) } else { Err(ControllerError::NoQuorum) };
         }
         let (id, member) =
             self.active().filter(|(id, _)| *id != self.0.id).ok_or(ControllerError::NoQuorum)?;
-        let timeout = self.0.timing.get().timeout;
+        let lease = self.0.lease.borrow().length(self.0.reactor.now());
+        let least = if lease > LEASE { PATIENT_TIMEOUT } else { Duration::ZERO };
+        let timeout = self.0.timing.get().timeout.max(least);
         let question = Question::Heartbeat(heartbeat);
         let asked = self.0.network.ask(id, &member, Lane::Control, question, timeout);
         // The session at the next controller runs while this waits for one whose host has died.
@@ -521,15 +585,15 @@ async fn create_dir_durably(disk: &Disk, dir: &Path) -> io::Result<()> {
 fn config(options: &Options) -> Config {
     Config {
         cluster_name: "ringlane".to_owned(),
-        // Also the timeout of a heartbeat, so it bounds the round trip between controllers.
-        heartbeat_interval: 500,
-        election_timeout_min: 1000,
-        election_timeout_max: LEASE.as_millis() as u64,
+        // `timers.rs` sends the heartbeats, so this is only their timeout.
+        heartbeat_interval: PATIENT_TIMEOUT.as_millis() as u64,
+        enable_heartbeat: false,
+        election_timeout_min: PATIENT_TIMEOUT.as_millis() as u64 * 3 / 2,
+        // Also openraft's lease, which `answering.rs` overrules once ours has expired.
+        election_timeout_max: OVERLOADED_LEASE.as_millis() as u64,
         enable_pre_vote: Some(true),
         // Enabled once the node has checked that it belongs to the listed controllers.
         enable_elect: false,
-        // A leader that can send but not receive must fall silent, or nobody replaces it.
-        quorum_loss_probe_interval: Some(2 * LEASE.as_millis() as u64),
         // A follower that was restored from a backup catches up again.
         allow_log_reversion: Some(true),
         // A snapshot travels whole.

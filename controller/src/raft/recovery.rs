@@ -7,7 +7,6 @@ use std::time::Duration;
 use openraft::EntryPayload;
 use ringlane_reactor::{Disk, Reactor};
 
-use super::node::LEASE;
 use super::rpc::message::{Envelope, Question, Reply};
 use super::rpc::report::Report;
 use super::rpc::trailer;
@@ -23,6 +22,7 @@ use crate::apply::apply_proposal;
 use crate::apply::recovery::Recovery;
 use crate::error::{ControllerError, io_error};
 use crate::image::ClusterImage;
+use crate::lease::LEASE;
 use crate::member::Member;
 use crate::transport::{Lane, Transport};
 

@@ -92,3 +92,18 @@ fn neither_first_heartbeats_nor_a_long_interval_count_as_late() {
     let sends = |id, tenth| tenth % 15 == 0 && (id > 1 || tenth <= 60);
     assert_eq!(fenced_at(slow, sends), [(1, 80)].into());
 }
+
+#[test]
+fn the_last_controllers_silence_counts_unless_it_has_sent_a_heartbeat() {
+    let (image, at) = (image(3, false), |ms: u64| Instant::from_nanos(ms * 1_000_000));
+    for (has_sent, expires) in [(false, 2000), (true, 3500)] {
+        let mut sessions = Sessions::default();
+        sessions.expired(&image, at(1500), TIMING);
+        if has_sent {
+            sessions.heard_of(BrokerId(1), 3, at(1500), TIMING);
+        }
+        sessions.inherit(BrokerId(1), at(0));
+        assert_eq!(sessions.expired(&image, at(expires - 1), TIMING), []);
+        assert_eq!(sessions.expired(&image, at(expires), TIMING), [(BrokerId(1), 3)]);
+    }
+}

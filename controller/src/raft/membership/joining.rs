@@ -82,7 +82,7 @@ pub(crate) async fn join(
     let survey = Survey::take(node, quorum).await?;
     survey.check(node, quorum, false).await?;
     let must_reach = missed_voters(&survey).filter(|_| node.is_only_voter());
-    node.0.raft.runtime_config().elect(must_reach.is_none());
+    election::allow(node, must_reach.is_none());
     if (node.is_only_voter() && must_reach.is_none()) || (*quorum == Quorum::Alone && is_new) {
         node.lead_alone().await?;
         if let Err(error) = voters::record_address(node, node.0.id, &node.0.member).await {
@@ -94,7 +94,7 @@ pub(crate) async fn join(
         let joining =
             Joining { node, quorum, is_controller, wants_vote, must_reach, refusal: None };
         joining.run(survey).await?;
-        node.0.raft.runtime_config().elect(true);
+        election::allow(node, true);
         first_join::complete(node).await?;
     }
     node.wait_for_space();

@@ -1,6 +1,6 @@
 //! The Raft network: openraft's calls as messages to other controllers.
 
-use std::cell::{OnceCell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::rc::Rc;
@@ -22,6 +22,7 @@ use super::report::Report;
 use super::routes::Routes;
 use super::trailer::{self, Sender, Trailer};
 use crate::image::Endpoint;
+use crate::lease::HEARTBEAT_INTERVAL;
 use crate::member::Member;
 use crate::progress::Progress;
 use crate::raft::quorum::Quorum;
@@ -35,7 +36,10 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// How long a greeting or a pre-vote may take, including a new connection.
 const CONTROL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How long a follower may take to persist entries. openraft would allow one heartbeat interval.
+/// How long a heartbeat or a pre-vote may take under overload.
+pub(in crate::raft) const PATIENT_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// How long a follower may take to persist entries.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The other controllers. Clones share it.
@@ -50,6 +54,7 @@ struct Shared {
     endpoint: Option<Endpoint>,
     has_majority: OnceCell<Box<dyn Fn() -> bool>>,
     progress: OnceCell<Box<dyn Fn() -> Option<Progress>>>,
+    is_patient: Cell<bool>,
     routes: RefCell<Routes>,
     contacts: RefCell<BTreeMap<u64, Contact>>,
 }
@@ -87,6 +92,7 @@ impl Network {
             endpoint,
             has_majority: OnceCell::new(),
             progress: OnceCell::new(),
+            is_patient: Cell::default(),
             routes: RefCell::default(),
             contacts: RefCell::default(),
         }))
@@ -103,6 +109,15 @@ impl Network {
         progress: impl Fn() -> Option<Progress> + 'static,
     ) {
         self.0.progress.get_or_init(|| Box::new(progress));
+    }
+
+    /// Sets whether late responses are awaited. A node gets no next heartbeat meanwhile.
+    pub(in crate::raft) fn set_patient(&self, is_patient: bool) {
+        self.0.is_patient.set(is_patient);
+    }
+
+    fn timeout(&self, usual: Duration) -> Duration {
+        if self.0.is_patient.get() { PATIENT_TIMEOUT } else { usual }
     }
 
     pub(in crate::raft) fn configure(&self, quorum: &Quorum) {
@@ -193,7 +208,8 @@ impl Network {
         last: Option<LogIdRecord>,
     ) -> bool {
         let question = Question::Vote { candidate, last, is_transfer: false, is_trial: true };
-        let response = self.call(to, member, Lane::Control, question, CONTROL_TIMEOUT).await;
+        let response =
+            self.call(to, member, Lane::Control, question, self.timeout(CONTROL_TIMEOUT)).await;
         let Ok((Reply::Voted { is_granted, last: theirs, .. }, trailer)) = response else {
             return false;
         };
@@ -316,6 +332,7 @@ impl Peer {
     ) -> Result<Reply, RPCError<TypeConfig>> {
         let (lane, timeout) = match (&question, self.lane) {
             (Question::Append { .. }, Lane::Log) => (Lane::Log, APPEND_TIMEOUT),
+            (Question::Append { .. }, lane) => (lane, self.network.timeout(HEARTBEAT_INTERVAL)),
             (Question::Vote { .. }, _) => (Lane::Control, option.hard_ttl()),
             (_, lane) => (lane, option.hard_ttl()),
         };

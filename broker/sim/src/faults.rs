@@ -85,6 +85,8 @@ pub enum Fault {
     NewConnectionsBlocked,
     /// Reads return fewer bytes than there are, and one read of a startup may fail.
     BadReads,
+    /// A firewall refuses the connections of one direction, which looks like an exit.
+    ConnectionsRefused,
 }
 
 /// The name on the command line.

@@ -6,7 +6,7 @@
 //! | controllers, three lanes (`transport.rs`) | number u64, then a request or a response |
 //! | callback, three lanes (`callback.rs`) | the address of the caller, then as above, reversed |
 //! | replication (`crate::replication`) | subscriptions, batches and acknowledgements |
-//! | probe (`watch.rs`) | none: the open connection shows that the process lives |
+//! | probe (`watch.rs`, `voters.rs`) | none: the open connection shows that the process lives |
 //! | witness (`witness.rs`) | a broker's id; the response says whether it is down, or fenced |
 //!
 //! `docs/internals/network.md` has the formats and the timeouts.
@@ -22,6 +22,7 @@ mod outbox;
 #[cfg(test)]
 mod tests;
 mod transport;
+mod voters;
 mod watch;
 mod witness;
 
@@ -36,6 +37,7 @@ pub(crate) use hello::{Purpose, is_preamble};
 pub(crate) use link::Link;
 pub(crate) use listeners::declared_listener;
 pub(crate) use transport::{Links, serve_controller};
+pub(crate) use voters::watch_voters;
 pub(crate) use watch::{check, note_silence, watch};
 pub(crate) use witness::{Standing, answer_witness, ask_standing};
 

@@ -6,7 +6,7 @@ use ringlane_controller::{BrokerId, ClusterImage};
 use ringlane_sorted::SortedSet;
 
 /// So many working brokers watch each broker.
-pub(super) const WATCHERS: usize = 5;
+const WATCHERS: usize = 5;
 
 /// So many of them report an exit at once. The others do later, because the first ones may hang.
 const FIRST_REPORTERS: usize = 3;

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Buf;
-use ringlane_controller::{Answer, CallError, Endpoint, Lane, Transport};
+use ringlane_controller::{Answer, CallError, Connection, Endpoint, Lane, Transport};
 use ringlane_reactor::{Either, OneshotSender, Queue, Reactor, oneshot, race};
 use ringlane_sorted::SortedMap;
 use ringlane_transport::Dialer;
@@ -218,6 +218,7 @@ pub(crate) async fn serve_controller(shard: Rc<Shard>, link: Link) {
 }
 
 async fn handle_requests(shard: &Rc<Shard>, link: &Link, served: &Rc<Served>) {
+    let (_open, connection) = Connection::open();
     while let Ok(mut message) = link.next().await {
         let Ok(number) = message.try_get_u64() else { return };
         while served.is_full() {
@@ -226,10 +227,11 @@ async fn handle_requests(shard: &Rc<Shard>, link: &Link, served: &Rc<Served>) {
         let (task_shard, served, len) = (shard.clone(), served.clone(), message.len());
         served.requests.set(served.requests.get() + 1);
         served.request_bytes.set(served.request_bytes.get() + len);
+        let connection = connection.clone();
         let handle = async move {
             let ask = move |shard: &Rc<Shard>| {
                 let shard = shard.clone();
-                async move { shard.controller().answer(&message).await }
+                async move { shard.controller().answer_on(connection, &message).await }
             };
             let response = task_shard.router.call(&task_shard, CONTROLLER_SHARD, ask).await;
             served.requests.set(served.requests.get() - 1);

@@ -267,7 +267,11 @@ async fn add_cluster(page: &mut Page, shard: &Shard) {
     let is_active = shard.controller().quorum().active == Some(shard.broker());
     page.add(Family::ActiveController, &[], u8::from(is_active));
     page.add(Family::Healthy, &[], u8::from(health::problem(shard).is_none()));
-    let unreachable = shard.cluster.liveness.unreachable.borrow().clone();
+    let unreachable = shard.cluster.liveness.unreachable();
+    for broker in image.brokers().filter(|it| it.fenced || unreachable.contains(&it.id)) {
+        let state = if broker.fenced { "fenced" } else { "unreachable" };
+        page.add(Family::BrokerDown, &[&broker.id.0.to_string(), state], 1);
+    }
     page.add(Family::Unreachable, &[], unreachable.iter().filter(|id| image.is_live(**id)).count());
     let (own, is_large) = (shard.broker(), image.is_large());
     let count = move || (Roles::count(own, &image), ringlane_balancer::gauges(&image));

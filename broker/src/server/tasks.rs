@@ -73,6 +73,7 @@ tasks! {
     // name               shard  queue       starts    stops         function
     "credentials"         Shard0 Background  Joined    AfterHandover credentials::maintain;
     "feature upgrade"     Shard0 Controller  Joined    AfterHandover features::finish_upgrade;
+    "other voters"        Shard0 Controller  Joined    AfterHandover peers::watch_voters;
     "preferred leaders"   Shard0 Background  Joined    AfterHandover preferred_leaders::keep;
     "metadata directory"  Shard0 Background  Joined    AfterHandover metadata_dir::watch;
     "publish images"      Shard0 Controller  Recovered AfterHandover cluster::publish;

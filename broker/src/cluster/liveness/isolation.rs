@@ -119,12 +119,12 @@ async fn survey(shard: &Rc<Shard>) -> Survey {
     let voters = members.map(|member| (BrokerId(member.node), member.endpoints.first()));
     let mut nodes: Vec<_> = voters.filter(|(id, _)| *id != shard.broker()).collect();
     let other_voters = nodes.len();
-    let watched = shard.cluster.liveness.watched.borrow().clone();
+    let watched: SortedSet<_> = shard.cluster.liveness.peers.borrow().keys().copied().collect();
     nodes.extend(watched.iter().copied().map(|id| (id, endpoint(&image, &shard.config, id, None))));
     let asked = nodes.iter().map(|(id, at)| Box::pin(ask_standing(shard, *id, *at)));
     let mut voters = join_all(asked.collect()).await;
     let standings = nodes[other_voters..].iter().zip(voters.split_off(other_voters));
-    let unreachable = shard.cluster.liveness.unreachable.borrow();
+    let unreachable = shard.cluster.liveness.unreachable();
     let brokers = standings.map(|((id, _), standing)| match standing {
         // Open connections, and so replication, outlive a failure of the name server.
         Standing::Silent if !unreachable.contains(id) => (*id, Standing::Unchanged),

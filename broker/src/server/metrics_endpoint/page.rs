@@ -88,6 +88,8 @@ families! {
         "The faults of GET /health/cluster that this node knows without asking another.";
     Unreachable: Gauge, "brokers_unreachable", [],
         "Live neighbours and replication peers that this broker cannot connect to.";
+    BrokerDown: Gauge, "broker_down", ["broker", "state"],
+        "1 for each broker that is fenced, or that is live and unreachable from this one.";
     Leaders: Gauge, "partitions_led", [], "Partitions that this broker leads.";
     Replicas: Gauge, "partitions_held", [], "Partitions that this broker has a replica of.";
     OutOfSync: Gauge, "replicas_out_of_sync", [], "Replicas that are not in sync, of the partitions led here.";

@@ -4,7 +4,9 @@ use std::cell::{Cell, RefCell};
 
 use ringlane_controller::{BrokerId, BrokerRegistration};
 use ringlane_reactor::Notify;
-use ringlane_sorted::SortedSet;
+use ringlane_sorted::{SortedMap, SortedSet};
+
+use super::peer::Peer;
 
 /// What a broker says about itself, on the controller's shard.
 #[derive(Default)]
@@ -34,13 +36,9 @@ pub(crate) struct Liveness {
     /// What was wrong with this broker's metadata when the last heartbeat succeeded.
     pub(crate) metadata_fault: Cell<Option<MetadataFault>>,
     /// The brokers to which this one keeps a probe connection (`crate::peers`).
-    pub(crate) watched: RefCell<SortedSet<BrokerId>>,
-    /// The live ones whose probe is not open. They stay watched until it is, neighbours or not.
-    pub(crate) doubted: RefCell<SortedSet<BrokerId>>,
-    /// Notifies when `doubted` or `unreachable` has changed.
-    pub(crate) probes_changed: Notify,
-    /// The watched brokers whose probe connection is down.
-    pub(crate) unreachable: RefCell<SortedSet<BrokerId>>,
+    pub(crate) peers: RefCell<SortedMap<BrokerId, Peer>>,
+    /// Notifies when one of them was added, or has changed its state.
+    pub(crate) peers_changed: Notify,
 }
 
 /// Why a broker cannot rely on its metadata, although its heartbeats succeed.
@@ -53,6 +51,12 @@ pub(crate) struct MetadataFault {
 }
 
 impl Liveness {
+    /// Returns the watched brokers whose probe connection is down.
+    pub(crate) fn unreachable(&self) -> SortedSet<BrokerId> {
+        let peers = self.peers.borrow();
+        peers.iter().filter(|(_, peer)| peer.state.is_unreachable()).map(|(id, _)| *id).collect()
+    }
+
     /// Returns whether the controller has fenced this broker because its metadata is behind.
     pub(crate) fn is_behind(&self) -> bool {
         self.metadata_fault.get().is_some_and(|fault| fault.is_behind)

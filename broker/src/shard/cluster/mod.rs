@@ -5,6 +5,7 @@ pub(super) mod departed;
 pub(super) mod elections;
 pub(super) mod isolation;
 pub(super) mod liveness;
+pub(crate) mod peer;
 pub(super) mod producer_ids;
 pub(super) mod suspected;
 

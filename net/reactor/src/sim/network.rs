@@ -13,7 +13,8 @@
 //! - Faults (`NetworkFaults`): a piece is late by up to `slow_max`, and with it all behind it; it is lost for good, which
 //!   stalls its direction until the reset; a connection is reset in the middle; an accept fails as when out of descriptors.
 //! - A silenced connection delivers nothing ever again, not even a reset.
-//! - A firewall drops the connections that one host opens to another: the new ones, or all.
+//! - A firewall drops the connections that one host opens to another: the new ones, or all. Or it
+//!   refuses the new ones.
 
 mod connecting;
 mod connection;
@@ -127,6 +128,8 @@ pub(super) struct Network {
     partitions: BTreeSet<(HostId, HostId)>,
     /// From, to, and the port if only one is blocked.
     firewalls: BTreeSet<(HostId, HostId, Option<u16>)>,
+    /// The same for those that are refused.
+    refusals: BTreeSet<(HostId, HostId, Option<u16>)>,
     /// The least delay from one host to another.
     latencies: BTreeMap<(HostId, HostId), Duration>,
     pub(super) names: Names,
@@ -143,6 +146,7 @@ impl Network {
             listeners: BTreeMap::new(),
             partitions: BTreeSet::new(),
             firewalls: BTreeSet::new(),
+            refusals: BTreeSet::new(),
             latencies: BTreeMap::new(),
             names: Names::new(),
             next_id: 0,
@@ -209,6 +213,14 @@ impl Network {
         });
     }
 
+    pub(super) fn refuse(&mut self, from: HostId, to: HostId, port: Option<u16>) {
+        self.refusals.insert((from, to, port));
+    }
+
+    fn is_refused(&self, from: HostId, to: HostId, port: u16) -> bool {
+        [None, Some(port)].into_iter().any(|port| self.refusals.contains(&(from, to, port)))
+    }
+
     fn is_blocked(&self, from: HostId, to: HostId, port: u16) -> bool {
         [None, Some(port)].into_iter().any(|port| self.firewalls.contains(&(from, to, port)))
     }
@@ -220,6 +232,7 @@ impl Network {
     /// Lets what a partition holds go on.
     pub(super) fn heal(&mut self, from: HostId, to: HostId, timeline: &mut Timeline) {
         self.partitions.remove(&(from, to));
+        self.refusals.retain(|&(a, b, _)| (a, b) != (from, to));
         self.firewalls.retain(|&(a, b, _)| (a, b) != (from, to));
         let now = timeline.now();
         for (&connection, state) in &mut self.connections {

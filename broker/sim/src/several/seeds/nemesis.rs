@@ -99,7 +99,9 @@ impl Nemesis {
             Fault::Stop => self.brokers.stop_or_kill(node, STOP_PATIENCE),
             Fault::Partition => self.partition(node),
             Fault::Isolation => self.brokers.isolate(node),
-            Fault::Firewall | Fault::NewConnectionsBlocked => self.add_firewall(node, fault),
+            Fault::Firewall | Fault::NewConnectionsBlocked | Fault::ConnectionsRefused => {
+                self.add_firewall(node, fault)
+            }
             Fault::BadReads => self.spoil_reads(node),
             Fault::Stall => self.brokers.stall(node),
             Fault::ClockJump => {
@@ -154,6 +156,9 @@ impl Nemesis {
             let (from, to) = if is_outgoing { (own, other) } else { (other, own) };
             match fault {
                 Fault::Firewall => self.brokers.simulation.block_connections(from, to, port),
+                Fault::ConnectionsRefused => {
+                    self.brokers.simulation.refuse_connections(from, to, port)
+                }
                 _ => self.brokers.simulation.block_new_connections(from, to, port),
             }
         }

@@ -8,6 +8,7 @@ use ringlane_reactor::sim::{CrashKind, Options};
 
 use super::{create, describe_quorum};
 use crate::client::{PartitionDescription, TopicSpec};
+use crate::member::CLIENT_PORT;
 use crate::several::{Brokers, network};
 
 const COUNT: i32 = 12;
@@ -136,18 +137,56 @@ fn a_rack_without_power_fails_over_when_its_sessions_expire() {
 }
 
 #[test]
-fn the_partitions_of_an_active_controller_without_power_wait_only_for_its_successors_session() {
+fn the_partitions_of_an_active_controller_without_power_wait_for_one_session() {
     for seed in 0..4 {
         let mut brokers = Brokers::serving(seed);
         spread(&mut brokers);
         run_for_ms(&mut brokers, 1_000 + 130 * seed);
         let active = brokers.client(async |mut client| describe_quorum(&mut client).await).active;
         brokers.crash(active, CrashKind::Power);
-        run_for_ms(&mut brokers, 7_000);
+        run_for_ms(&mut brokers, 2_600);
         let seen = brokers.client_of(active % 3 + 1, async |mut client| client.partitions().await);
         let mut leaders = seen.expect("a response").into_iter().map(|one| one.leader);
         assert!(leaders.all(|leader| leader.is_some_and(|node| node != active)), "seed {seed}");
     }
+}
+
+#[test]
+fn brokers_that_run_are_not_fenced_because_they_refuse_others() {
+    // Two brokers that are refused by all others, and all brokers, which have the voters' votes.
+    for (refused, refusing) in [(7..=8, 1..=6), (2..=8, 1..=1)] {
+        let mut brokers = serving_with(8);
+        let (before, active) = (spread(&mut brokers), active_controller(&mut brokers));
+        for (from, to) in refused.flat_map(|from| refusing.clone().map(move |to| (from, to))) {
+            let (from, to) = (brokers.member(from).host, brokers.member(to).host);
+            brokers.simulation.refuse_connections(from, to, Some(CLIENT_PORT));
+        }
+        run_for_ms(&mut brokers, 15_000);
+        assert!(super::sum_of_metric(&mut brokers, "ringlane_broker_exits_reported_total") > 0);
+        let leaders = |all: &[PartitionDescription]| Vec::from_iter(all.iter().map(|it| it.leader));
+        assert_eq!(leaders(&partitions(&mut brokers)), leaders(&before));
+        assert_eq!(active_controller(&mut brokers), active);
+    }
+}
+
+fn active_controller(brokers: &mut Brokers) -> i32 {
+    brokers.client_of(2, async |mut client| describe_quorum(&mut client).await).active
+}
+
+#[test]
+fn the_exit_of_a_dedicated_controller_starts_an_election_at_once() {
+    let mut brokers = Brokers::new(Options::seed(1), 6);
+    brokers.set("process.roles=controller");
+    brokers.start();
+    run_for_ms(&mut brokers, 1_000);
+    let active = |brokers: &mut Brokers| {
+        brokers.client_of(6, async |mut client| describe_quorum(&mut client).await).active
+    };
+    let before = active(&mut brokers);
+    brokers.crash(before, CrashKind::Process);
+    run_for_ms(&mut brokers, 300);
+    let after = active(&mut brokers);
+    assert!(after > 0 && after != before, "{before}, then {after}");
 }
 
 #[test]

@@ -41,6 +41,9 @@ impl Network {
         from: (HostId, SocketAddr),
         to: (HostId, SocketAddr),
     ) -> Attempt {
+        if self.is_refused(from.0, to.0, to.1.port()) {
+            return Attempt::Refused;
+        }
         if self.is_blocked(from.0, to.0, to.1.port()) {
             return Attempt::Lost;
         }

@@ -50,6 +50,13 @@ impl Simulation {
         self.world.network.borrow_mut().block(from, to, port);
     }
 
+    /// Like [`Simulation::block_connections`], but the new ones are refused, as if the process on
+    /// `to` had exited.
+    pub fn refuse_connections(&mut self, from: HostId, to: HostId, port: Option<u16>) {
+        self.block_connections(from, to, port);
+        self.world.network.borrow_mut().refuse(from, to, port);
+    }
+
     /// Ends the partitions and the firewalls between two hosts, either way.
     pub fn heal(&mut self, a: HostId, b: HostId) {
         let mut network = self.world.network.borrow_mut();

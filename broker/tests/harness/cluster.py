@@ -53,10 +53,15 @@ class Answer:
 class Cluster:
     """Three brokers. Their data lies in `folder`; they are killed when the script ends."""
 
+    # The nodes that `start_all` starts, and those of them that are brokers.
+    nodes: Sequence[int] = NODES
+    brokers: Sequence[int] = NODES
+    settings: Sequence[str] = ()
+
     def __init__(self, folder: pathlib.Path, first_port: int = 0) -> None:
         self.folder = folder
         # With room for a fourth broker.
-        self.first_port = first_port or free_port(10 * (len(NODES) + 1))
+        self.first_port = first_port or free_port(10 * (len(self.nodes) + 1))
         self.pids: dict[int, int] = {}
         atexit.register(self.kill_all)
 
@@ -64,20 +69,23 @@ class Cluster:
         """Starts the broker's process, and does not wait for it."""
         raise NotImplementedError
 
+    def settings_of(self, node: int) -> Sequence[str]:
+        return self.settings
+
     def port(self, node: int) -> int:
         """Where it takes clients; its controller listens on the next one."""
         return self.first_port + 10 * (node - 1)
 
     @property
     def bootstrap(self) -> str:
-        return ",".join(f"127.0.0.1:{self.port(node)}" for node in NODES)
+        return ",".join(f"127.0.0.1:{self.port(node)}" for node in self.brokers)
 
     def start(self, node: int) -> None:
         self.pids[node] = self.launch(node)
 
     def start_all(self) -> None:
         with concurrent.futures.ThreadPoolExecutor() as pool:
-            list(pool.map(self.start, NODES))
+            list(pool.map(self.start, self.nodes))
 
     def send(self, node: int, number: signal.Signals) -> None:
         os.kill(self.pids[node], number)
@@ -129,7 +137,7 @@ class Cluster:
                 has_leader = answer.number() >= 0
                 replicas, in_sync = answer.numbers(), answer.numbers()
                 is_in_sync &= has_leader and len(in_sync) == len(replicas)
-        return brokers == len(NODES) and is_in_sync
+        return brokers == len(self.brokers) and is_in_sync
 
     def active_controller(self) -> int | None:
         """The node that leads the controllers, if one does."""
@@ -148,7 +156,6 @@ class RinglaneCluster(Cluster):
     """Ours. `program` and `settings` apply to the brokers that are started from then on."""
 
     program: pathlib.Path | None = None
-    settings: Sequence[str] = ()
 
     def log(self, node: int) -> str:
         return (self.folder / f"log-{node}").read_text()
@@ -166,11 +173,8 @@ class RinglaneCluster(Cluster):
         brokers = json.loads(self.run("cluster", "moves", "--json"))["brokers"]
         return any(broker["id"] == node and broker["live"] for broker in brokers)
 
-    def settings_of(self, node: int) -> Sequence[str]:
-        return self.settings
-
     def launch(self, node: int) -> int:
-        """A node beyond NODES is only a broker."""
+        """A node beyond `nodes` is only a broker."""
         controllers = [f"{other}@127.0.0.1:{self.port(other) + 1}" for other in NODES]
         settings = [
             "process.roles=broker,controller",
@@ -185,7 +189,7 @@ class RinglaneCluster(Cluster):
             *self.settings_of(node),
             *many_shards(self.folder / str(node)),
         ]
-        if node not in NODES:
+        if node not in self.nodes:
             listener = f"PLAINTEXT://127.0.0.1:{self.port(node)}"
             settings += ["process.roles=broker", f"listeners={listener}"]
         command = [str(self.program or binary()), "start"]
@@ -201,7 +205,8 @@ class KafkaCluster(Cluster):
 
     def launch(self, node: int) -> int:
         where = ["--node", f"{node}/{len(NODES)}", "--port", str(self.first_port), "--dir", str(self.folder)]
-        subprocess.run([str(STOCK_KAFKA), "up", *where], check=True, stdout=subprocess.DEVNULL, timeout=60)
+        subprocess.run([str(STOCK_KAFKA), "up", *where, *self.settings_of(node)], check=True,
+                       stdout=subprocess.DEVNULL, timeout=120)
         return int(self.pid_file(node).read_text())
 
     def pid_file(self, node: int) -> pathlib.Path:
@@ -213,5 +218,5 @@ class KafkaCluster(Cluster):
 
     def kill_all(self) -> None:
         # A start that was interrupted leaves no more than this file.
-        self.pids |= {node: int(self.pid_file(node).read_text()) for node in NODES if self.pid_file(node).exists()}
+        self.pids |= {node: int(self.pid_file(node).read_text()) for node in self.nodes if self.pid_file(node).exists()}
         super().kill_all()

@@ -37,6 +37,17 @@ def wait(query: str, meanwhile: Callable[[], None] = lambda: None) -> None:
         time.sleep(0.5)
 
 
+def expand(query: str) -> str:
+    return re.sub(r"\$[a-z_]+", lambda name: VARIABLES[name[0]], query)
+
+
+def shows(title: str, condition: str) -> None:
+    """Waits until `condition` holds, in which PANEL stands for the first query of that panel."""
+    every = json.loads((MONITORING / "dashboard.json").read_text())["panels"]
+    query = next(panel for panel in every if panel["title"] == title)["targets"][0]["expr"]
+    wait(condition.replace("PANEL", f"({expand(query)})"))
+
+
 def panels(ringlane: str) -> None:
     def traffic() -> None:
         for command in ("topic create busy", "produce busy", "consume busy --until-end"):
@@ -44,7 +55,7 @@ def panels(ringlane: str) -> None:
 
     for panel in json.loads((MONITORING / "dashboard.json").read_text())["panels"]:
         for target in panel.get("targets", []):
-            query = re.sub(r"\$\w+", lambda name: VARIABLES[name[0]], target["expr"])
+            query = expand(target["expr"])
             is_optional = any(prefix in query for prefix in OPTIONAL)
             wait(f"{query} or vector(0)" if is_optional else query, traffic)
 
@@ -58,5 +69,6 @@ def names() -> None:
 
 
 if __name__ == "__main__":
-    commands: dict[str, Callable[..., None]] = {"names": names, "panels": panels, "wait": wait}
+    commands: dict[str, Callable[..., None]] = {
+        "names": names, "panels": panels, "shows": shows, "wait": wait}
     commands[sys.argv[2]](*sys.argv[3:])

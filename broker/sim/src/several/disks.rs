@@ -1,5 +1,6 @@
 //! What brokers have on their disks: the batches of each replica.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
@@ -69,9 +70,18 @@ pub(super) fn logs(
 
 /// Returns the offsets that a replica lacks below the last record in its segments.
 pub(super) fn removed_offsets(disk: &DiskView, (topic, partition): (&str, i32)) -> Vec<i64> {
-    let directory = format!("/{topic}-{partition}/");
+    // The host also has the copies on the disks that it has lost.
+    let (name, directories) = (format!("/{topic}-{partition}/"), RefCell::new(BTreeSet::new()));
+    disk.read_files(|path| {
+        directories.borrow_mut().extend(path.find(&name).map(|at| path[..at].to_owned() + &name));
+        false
+    });
+    directories.take().iter().flat_map(|directory| removed_in(disk, directory)).collect()
+}
+
+fn removed_in(disk: &DiskView, directory: &str) -> Vec<i64> {
     let segments = |suffix: &str| {
-        let files = disk.read_files(|path| path.contains(&directory) && path.ends_with(suffix));
+        let files = disk.read_files(|path| path.starts_with(directory) && path.ends_with(suffix));
         Vec::from_iter(files.iter().map(|bytes| record_offsets(bytes)))
     };
     // Fetches read a compacted segment once it is named `.swap`, while the old ones still exist.

@@ -27,8 +27,12 @@ pub(crate) struct Lease {
     stalled: Duration,
     /// On the leader: when the last request was sent that a majority has acknowledged.
     acknowledged: Option<Instant>,
+    /// When this follower's next timer is due. After a stall, a request may come before it fires.
+    timer: Option<Instant>,
     last_late: Option<Instant>,
     overloaded_until: Instant,
+    /// Until when the long lease of the previous leader carries over.
+    carried_until: Instant,
 }
 
 impl Lease {
@@ -39,7 +43,7 @@ impl Lease {
 
     /// Returns the length of a lease that begins `at`.
     pub(crate) fn length(&self, at: Instant) -> Duration {
-        if at < self.overloaded_until { OVERLOADED_LEASE } else { LEASE }
+        if at < self.overloaded_until.max(self.carried_until) { OVERLOADED_LEASE } else { LEASE }
     }
 
     /// Returns from when on this follower votes for another leader.
@@ -59,9 +63,10 @@ impl Lease {
 
     /// Notes a request of `leader`. One without a majority pauses on purpose.
     pub(crate) fn heard_from(&mut self, leader: u64, has_majority: bool, now: Instant) {
+        self.woke(self.timer.unwrap_or(now), now);
         if self.leader.replace(leader) == Some(leader)
             && has_majority
-            && is_late(self.heard, now)
+            && is_late(self.heard + self.stalled, now)
             && self.last_late.replace(now).is_some_and(|last| now < last + MEMORY)
         {
             self.overloaded_until = now + MEMORY;
@@ -69,15 +74,21 @@ impl Lease {
         (self.heard, self.stalled, self.acknowledged) = (now, Duration::ZERO, None);
     }
 
+    /// Notes that this follower sleeps until `due`.
+    pub(crate) fn sleeps(&mut self, due: Instant) {
+        self.timer = Some(due);
+    }
+
     /// Notes that a timer of this node which was `due` has fired.
     pub(crate) fn woke(&mut self, due: Instant, now: Instant) {
+        self.timer = None;
         self.stalled += now.saturating_since(due.max(self.heard));
     }
 
-    /// Notes that the lease has expired. If it was long, the next leader's is, too.
+    /// Notes that the lease has expired. Under overload, the next leader's begins as long.
     pub(crate) fn expired(&mut self, now: Instant) {
-        if self.length(self.heard) > LEASE && now < self.expires() + MEMORY {
-            self.overloaded_until = now + MEMORY;
+        if self.heard < self.overloaded_until && now < self.expires() + MEMORY {
+            self.carried_until = now + MEMORY;
         }
     }
 
@@ -128,6 +139,27 @@ mod tests {
             }
             lease.woke(at(0), at(5000));
             assert_eq!(lease.expires(), at(7000));
+        }
+    }
+
+    #[test]
+    fn repeated_pauses_of_this_node_do_not_lengthen_the_lease() {
+        let mut lease = Lease::new(at(0));
+        for heard in [0, 1500, 3000, 4500] {
+            lease.heard_from(1, true, at(heard));
+            lease.sleeps(at(heard + 100));
+            assert_eq!(lease.expires(), at(heard + 2000));
+        }
+    }
+
+    #[test]
+    fn a_long_lease_carries_over_to_one_successor_only() {
+        let mut lease = Lease::new(at(0));
+        [0, 1500, 3000].into_iter().for_each(|ms| lease.heard_from(1, true, at(ms)));
+        for (successor, ms, length) in [(2, 13_000, OVERLOADED_LEASE), (3, 23_000, LEASE)] {
+            lease.expired(lease.expires());
+            lease.heard_from(successor, true, at(ms));
+            assert_eq!(lease.length(at(ms)), length);
         }
     }
 

@@ -23,7 +23,7 @@ const RATCHET: &[(&str, usize)] = &[
     ("broker/registry", 10),
     ("broker/schemas", 1),
     ("broker/sim", 2),
-    ("controller", 27),
+    ("controller", 26),
     ("net/acl", 1),
     ("net/properties", 7),
     ("net/reactor", 1),

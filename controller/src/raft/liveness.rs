@@ -186,9 +186,8 @@ async fn fence_silent_brokers(node: Weak<Inner>) {
         pause.await;
         let Some(inner) = node.upgrade() else { return };
         let now = inner.reactor.now();
-        // A late majority is no better evidence than none, although a long lease bridges it.
-        let is_late = |at| now >= at + LATE && inner.lease.borrow().length(at) > LEASE;
-        let is_late = Node(inner.clone()).acknowledged().is_some_and(is_late);
+        // A late majority is no better evidence than none, although the lease bridges it.
+        let is_late = Node(inner.clone()).acknowledged().is_some_and(|at| now >= at + LATE);
         let excused = if is_late { timing.timeout / 10 } else { Duration::ZERO };
         inner.sessions.borrow_mut().extend(now.saturating_since(due) + excused, now);
     }

@@ -110,8 +110,10 @@ pub(super) async fn watch_leader(weak: Weak<Inner>) {
                 not_before = reactor.now() + backoff.next_delay();
                 due = not_before;
             }
+            let due = *woken.insert(due.min(reactor.now() + TICK));
+            node.0.lease.borrow_mut().sleeps(due);
             drop(node);
-            reactor.sleep_until(*woken.insert(due.min(reactor.now() + TICK))).await;
+            reactor.sleep_until(due).await;
         }
     }
 }

@@ -1,8 +1,10 @@
 //! Runs several futures within one task. Unlike spawned tasks, they may borrow their surroundings.
 
 use std::future::poll_fn;
-use std::pin::{Pin, pin};
-use std::task::Poll;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use pin_project_lite::pin_project;
 
 /// A boxed future that stays on its shard.
 ///
@@ -20,18 +22,36 @@ pub enum Either<A, B> {
 }
 
 /// Polls both futures until one is ready, and drops the other.
-pub async fn race<A, B>(
+pub fn race<A, B>(
     first: impl Future<Output = A>,
     second: impl Future<Output = B>,
-) -> Either<A, B> {
-    let (mut first, mut second) = (pin!(first), pin!(second));
-    poll_fn(|cx| {
-        if let Poll::Ready(value) = first.as_mut().poll(cx) {
-            return Poll::Ready(Either::First(value));
-        }
-        second.as_mut().poll(cx).map(Either::Second)
-    })
-    .await
+) -> impl Future<Output = Either<A, B>> {
+    Race::Running { second, first }
+}
+
+pin_project! {
+    // An `async fn` would hold each future twice, as its argument and where it is pinned.
+    #[project = RaceProjection]
+    enum Race<F, S> {
+        Running { #[pin] second: S, #[pin] first: F },
+        Done,
+    }
+}
+
+impl<F: Future, S: Future> Future for Race<F, S> {
+    type Output = Either<F::Output, S::Output>;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        let RaceProjection::Running { first, second } = self.as_mut().project() else {
+            panic!("a race is not polled after its end")
+        };
+        let winner = match first.poll(cx) {
+            Poll::Ready(value) => Either::First(value),
+            Poll::Pending => Either::Second(ready!(second.poll(cx))),
+        };
+        self.set(Self::Done);
+        Poll::Ready(winner)
+    }
 }
 
 /// Returns the first result of any of `futures`. Without futures it is never ready.
@@ -80,7 +100,8 @@ pub async fn join_bounded<F: Future + Unpin>(
 #[cfg(test)]
 mod tests {
     use std::future::{pending, ready};
-    use std::task::{Context, Waker};
+    use std::pin::pin;
+    use std::task::Waker;
 
     use super::*;
     use crate::{Semaphore, oneshot};
@@ -100,6 +121,12 @@ mod tests {
         let mut racing = pin!(race(holding, ready(2)));
         assert_eq!(poll(racing.as_mut()), Poll::Ready(Either::Second(2)));
         assert_eq!(semaphore.demand(), 0);
+    }
+
+    #[test]
+    fn nested_races_hold_each_future_once() {
+        let nested = race(race(race(ready([0u8; 1000]), ready(())), ready(())), ready(()));
+        assert!(size_of_val(&nested) < 1100, "{}", size_of_val(&nested));
     }
 
     #[test]

@@ -23,6 +23,11 @@ pub(crate) enum Handle {
     Sim(sim::TaskHandle),
 }
 
+/// For `broker/benches/footprint`. Not generic, so that it is compiled once.
+fn trace_start(task: &'static str, bytes: usize) {
+    tracing::trace!(bytes, task, "spawned");
+}
+
 impl<T: 'static> Task<T> {
     pub(crate) fn start(
         side: &Side,
@@ -31,9 +36,9 @@ impl<T: 'static> Task<T> {
         future: impl Future<Output = T> + 'static,
     ) -> Self {
         let (sender, result) = oneshot_local();
-        let body = async move {
-            let _ = sender.send(future.await);
-        };
+        // An `async` block would hold the future twice.
+        let body = futures_util::FutureExt::map(future, |output| drop(sender.send(output)));
+        trace_start(name, size_of_val(&body));
         let handle = match side {
             Side::Uring(shard) => Handle::Uring(shard.spawn(queue, name, Box::pin(body))),
             Side::Epoll(shard) => Handle::Epoll(shard.spawn(queue, name, Box::pin(body))),

@@ -139,12 +139,16 @@ impl Reactor {
     }
 
     /// `future`, or [`Elapsed`] when it takes longer than `duration`.
-    pub async fn timeout<T>(
+    pub fn timeout<T>(
         &self,
         duration: Duration,
         future: impl Future<Output = T>,
-    ) -> Result<T, Elapsed> {
-        crate::timer::timeout(self.sleep(duration), future).await
+    ) -> impl Future<Output = Result<T, Elapsed>> {
+        crate::timer::timeout(self.sleep_once_polled(duration), future)
+    }
+
+    async fn sleep_once_polled(&self, duration: Duration) {
+        self.sleep(duration).await;
     }
 
     /// Lets every other ready task of this shard run first.

@@ -2,10 +2,13 @@
 
 use std::fmt;
 use std::future::Future;
-use std::pin::{Pin, pin};
+use std::pin::Pin;
 use std::task::{Context, Poll};
 
+use futures_util::FutureExt;
+
 use crate::clock::Instant;
+use crate::combine::{Either, race};
 use crate::side::Side;
 use crate::{epoll, sim, uring};
 
@@ -52,16 +55,12 @@ impl fmt::Display for Elapsed {
 
 impl std::error::Error for Elapsed {}
 
-pub(crate) async fn timeout<T>(
-    mut sleep: Sleep,
+pub(crate) fn timeout<T>(
+    sleep: impl Future<Output = ()>,
     future: impl Future<Output = T>,
-) -> Result<T, Elapsed> {
-    let mut future = pin!(future);
-    std::future::poll_fn(|cx| {
-        if let Poll::Ready(value) = future.as_mut().poll(cx) {
-            return Poll::Ready(Ok(value));
-        }
-        Pin::new(&mut sleep).poll(cx).map(|()| Err(Elapsed))
+) -> impl Future<Output = Result<T, Elapsed>> {
+    race(future, sleep).map(|winner| match winner {
+        Either::First(value) => Ok(value),
+        Either::Second(()) => Err(Elapsed),
     })
-    .await
 }

@@ -38,7 +38,7 @@ pub struct LogConfig {
     /// the append.
     pub timestamp_type: TimestampType,
     /// `producer.id.expiration.ms`: producers that were silent for longer are forgotten, at the
-    /// next checkpoint.
+    /// next checkpoint of the log or by `Log::expire_producers`.
     pub producer_id_expiration_ms: i64,
     /// Whether appends go to the journal. Otherwise they reach the disk with the next checkpoint,
     /// or by the next two settings.

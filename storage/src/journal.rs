@@ -42,8 +42,9 @@ pub use format::{
 pub use group::GroupSlot;
 pub(crate) use growth::{grow, resize};
 pub(crate) use late_writes::{wait_for_late_writes, wait_for_lock};
+pub use names::journal_directory;
 pub use names::{ShardJournal, journals, remove_journal};
-pub(crate) use names::{file_path, journal_directory, journal_files};
+pub(crate) use names::{file_path, journal_files};
 pub use scan::{Damage, Extent, Group, Reader};
 
 /// A log that has entries in the journal. Called from the journal's own task, with nothing of the

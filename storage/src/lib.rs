@@ -55,6 +55,7 @@ pub use manager::faults::LogFaults;
 pub use manager::file_clock::OpenLogs;
 pub use manager::reserve::{release_reserve_if_full, reserve_bytes};
 pub use producer_state::ProducerEntry;
+pub use producer_state::ages::ProducerAges;
 pub use producer_state::verification::{Verification, VerificationGuard};
 pub use recovery::load::RecoveryReport;
 pub use recovery::recovered::Recovered;

@@ -42,6 +42,7 @@ use crate::checkpoint::log_part::checkpoint_log;
 use crate::config::LogConfig;
 use crate::error::{AppendError, ReadError, StorageError};
 use crate::producer_state::ProducerEntry;
+use crate::producer_state::ages::ProducerAges;
 use crate::producer_state::verification::Verification;
 use crate::types::{
     AbortedTransaction, Appended, DamagedRange, LogKey, OpenTransaction, TransactionVersion,
@@ -153,6 +154,26 @@ impl Log {
     /// Returns what the log remembers of each idempotent producer, by id.
     pub fn producers(&self) -> Vec<ProducerEntry> {
         self.0.state.borrow().producers.inspect().collect()
+    }
+
+    /// Forgets the producers that have expired. A checkpoint does that only for changed logs.
+    pub fn expire_producers(&self) {
+        producers::expire(self);
+    }
+
+    /// Returns what the followers of this leader need to date the batches that it has now.
+    pub fn producer_ages(&self, leader_epoch: LeaderEpoch) -> ProducerAges {
+        producers::ages(self, leader_epoch)
+    }
+
+    /// Dates the next batches by `ages`, until one comes that they do not describe.
+    pub fn date_copies(&self, ages: Option<ProducerAges>) {
+        self.0.state.borrow_mut().copied_ages = ages.map(Box::new);
+    }
+
+    /// Returns the last timestamp of the open transaction that has been idle for longest.
+    pub fn idlest_transaction(&self) -> Option<TimestampMs> {
+        self.0.state.borrow().producers.idlest_transaction()
     }
 
     /// Returns whether the log has state for a producer, and so checks its sequences.

@@ -2,6 +2,7 @@
 //! to recognise a retry and refuse a gap. It is rebuilt from the newest snapshot and the batches
 //! behind it. Transactions are followed here, too.
 
+pub(crate) mod ages;
 mod transactions;
 pub(crate) mod verification;
 
@@ -59,8 +60,7 @@ pub(crate) struct Producer {
     /// The oldest first; all of `epoch`.
     pub(crate) batches: VecDeque<SeenBatch>,
     pub(crate) last_timestamp: TimestampMs,
-    /// When it last appended, or when the log was opened, by this broker's clock: batches may carry
-    /// any timestamp.
+    /// When it last appended, by this broker's clock: batches may carry any timestamp.
     pub(crate) last_seen_ms: i64,
     /// The epoch of the last transaction coordinator that wrote a marker, -1 for none (KIP-98).
     pub(crate) coordinator_epoch: i32,
@@ -361,6 +361,12 @@ impl ProducerState {
         Some(OpenTransaction { producer_epoch: producer.epoch, first_offset })
     }
 
+    /// Returns the earliest of the last timestamps of the producers with an open transaction.
+    pub(crate) fn idlest_transaction(&self) -> Option<TimestampMs> {
+        let open = self.transactions.as_ref()?.open_producers();
+        open.filter_map(|id| Some(self.producers.get(&id)?.last_timestamp)).min()
+    }
+
     /// Returns whether there is state for a producer.
     pub(crate) fn contains(&self, id: ProducerId) -> bool {
         self.producers.contains_key(&id)
@@ -401,10 +407,7 @@ impl ProducerState {
             transactions.verifications.expire(now_ms, expiration_ms);
         }
         self.transactions.take_if(|transactions| transactions.is_empty());
-        self.producers.retain(|_, producer| {
-            producer.transaction_start.is_some()
-                || now_ms.saturating_sub(producer.last_seen_ms) < expiration_ms
-        });
+        self.producers.retain(|_, producer| !producer.is_expired(now_ms, expiration_ms));
     }
 
     /// Returns the epoch of each producer and where its last batch ends. `None` when only a marker

@@ -65,12 +65,25 @@ impl Scrubber {
     /// damage, and reports it once. It also reports a segment that cannot be read at all.
     pub async fn scrub(&self, log: &Log) -> ScrubReport {
         let mut report = ScrubReport::default();
-        for base in complete_segments(log) {
+        let add = async |_, scrubbed: ScrubReport| {
+            report.bytes += scrubbed.bytes;
+            report.damaged_ranges += scrubbed.damaged_ranges;
+        };
+        self.scrub_from(log, Offset::ZERO, add).await;
+        report
+    }
+
+    /// Like [`Self::scrub`], for the segments that begin at `from` or later. After each it calls
+    /// `passed` with the offset from which to resume.
+    pub async fn scrub_from(
+        &self,
+        log: &Log,
+        from: Offset,
+        mut passed: impl AsyncFnMut(Offset, ScrubReport),
+    ) {
+        for base in complete_segments(log).into_iter().filter(|base| *base >= from) {
             match self.scrub_one(log, base).await {
-                Ok(scrubbed) => {
-                    report.bytes += scrubbed.bytes;
-                    report.damaged_ranges += scrubbed.damaged_ranges;
-                }
+                Ok(scrubbed) => passed(base.plus(1), scrubbed).await,
                 // Retention, compaction or a deletion took it away in the meantime.
                 Err(_) if !complete_segments(log).contains(&base) => {}
                 Err(error) => {
@@ -79,7 +92,6 @@ impl Scrubber {
                 }
             }
         }
-        report
     }
 
     async fn scrub_one(&self, log: &Log, base: Offset) -> std::io::Result<ScrubReport> {

@@ -20,7 +20,6 @@ use crate::log::write::direct::start_background_write;
 use crate::segment::Segment;
 
 /// What a log knows of its checkpoints.
-#[derive(Default)]
 pub(crate) struct CheckpointPart {
     /// The log waits for the next round.
     is_dirty: bool,
@@ -28,11 +27,23 @@ pub(crate) struct CheckpointPart {
     is_closing: bool,
     /// The segment that the shard's file names. Those before it are complete, on disk, and never
     /// written again.
-    recorded_segment: Option<Offset>,
+    recorded_segment: Offset,
     /// The last record that is on disk, and the one before. A truncation begins at one of them.
     records: [Option<Arc<CheckpointRecord>>; 2],
     /// Producer snapshots taken when segments rolled, for the next round to write.
     snapshots_waiting: UnwrittenSnapshots,
+}
+
+impl Default for CheckpointPart {
+    fn default() -> Self {
+        Self {
+            is_dirty: false,
+            is_closing: false,
+            recorded_segment: Offset::ZERO,
+            records: [None, None],
+            snapshots_waiting: Vec::new(),
+        }
+    }
 }
 
 impl CheckpointPart {
@@ -41,19 +52,19 @@ impl CheckpointPart {
         *self = Self {
             is_dirty: self.is_dirty,
             is_closing: self.is_closing,
-            recorded_segment: Some(first),
+            recorded_segment: first,
             records: [None, None],
             snapshots_waiting: snapshots,
         };
     }
 
     pub(crate) fn recorded_segment(&self) -> Offset {
-        self.recorded_segment.expect("a log is loaded before it is used")
+        self.recorded_segment
     }
 
     /// Notes the record from before this start, from which the log was loaded.
     pub(crate) fn found_record(&mut self, record: &Arc<CheckpointRecord>) {
-        self.recorded_segment = self.recorded_segment.max(Some(record.segment_base));
+        self.recorded_segment = self.recorded_segment.max(record.segment_base);
         self.add_record(record);
     }
 
@@ -422,7 +433,7 @@ impl LogState {
             first_timestamp: active.first_timestamp(),
             max_timestamp: active.max_timestamp,
             epochs: self.epochs.clone(),
-            producers: producer_snapshot::encode(&self.producers),
+            producers: producer_snapshot::encode_for_checkpoint(&self.producers),
             aborted: self.aborted.iter().flat_map(|aborted| aborted.counts()).collect(),
         }
     }
@@ -436,7 +447,7 @@ impl LogState {
         self.durability.names_synced(plan.names_changed);
         move_durable_end(self, LogEndOffset::at(at.offset()));
         self.move_offsets(|offsets| offsets.recovery_point = offsets.recovery_point.max(at));
-        self.checkpoint.recorded_segment = Some(plan.record.segment_base);
+        self.checkpoint.recorded_segment = plan.record.segment_base;
         self.checkpoint.add_record(&plan.record);
         self.snapshots.extend(&plan.snapshots);
         self.checkpoint.snapshots_waiting.retain(|(offset, _)| !plan.snapshots.contains(offset));

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use ringlane_reactor::{BackgroundWork, Instant, Lane, OneshotSender, Semaphore, oneshot};
 
+use super::base::CheckpointWriter;
 use super::log_part::{CheckpointPlan, finish_checkpoint, mark_clean, mark_dirty, plan_checkpoint};
 use super::shard_file::path;
 use super::unwritable::{
@@ -62,6 +63,7 @@ pub(crate) struct Rounds {
     running: Cell<bool>,
     sync_mutex: Semaphore,
     files_mutex: Semaphore,
+    writer: Cell<CheckpointWriter>,
     /// Appended since the last round began.
     bytes: Cell<u64>,
     /// When that was.
@@ -464,13 +466,16 @@ impl LogManager {
     /// of a stop may meet a round, and both write the same temporary file.
     pub(crate) async fn write_checkpoint_file(&self) -> Result<(), StorageError> {
         let _guard = self.0.rounds.files_mutex.acquire().await;
-        let bytes = self.0.checkpoint.borrow().encode(self.0.shard);
+        let checkpoint = self.0.checkpoint.borrow().clone();
         // Before the journal is open, the version describes the journal of the previous run.
-        let announces =
-            self.0.checkpoint.borrow().has_sync_entries && self.0.journal.get().is_some();
+        let announces = checkpoint.has_sync_entries && self.0.journal.get().is_some();
+        // A clean shutdown resets the number of shards, and leaves what older releases can read.
+        let may_have_base = checkpoint.shards > 0 && self.0.journal.get().is_some();
+        let (place, mut writer) = ((&*self.0.directory, self.0.shard), self.0.rounds.writer.take());
+        let written =
+            Box::pin(writer.write(&self.0.reactor, place, checkpoint, may_have_base)).await;
+        self.0.rounds.writer.set(writer);
         let path = path(&self.0.directory, self.0.shard);
-        // This also works without a free inode: rounds are what frees the journal.
-        let written = self.0.disk.replace_and_keep_spare(&path, &bytes).await;
         written.map_err(StorageError::io("write", &path))?;
         self.0.writer.set_announced(announces);
         Ok(())

@@ -12,6 +12,12 @@
 //! those u32, each as in a `.index` file · time index entries behind those u32, each as in a `.timeindex` file
 //! · segments with a `.txnindex` file u32, each with base i64 and number of entries u32
 //! ```
+//!
+//! Version 8 has a base (`base.rs`), a file of version 4. Between the version and the shard:
+//!
+//! ```text
+//! id of the base u64 · its logs u32 · a bit for each whose record counts · version of the rest i16
+//! ```
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -32,6 +38,8 @@ use crate::types::LogKey;
 const UNKNOWN_VERSION: &str =
     "the version of the file is not known: it was written by a newer ringlane";
 const MAGIC: u32 = u32::from_be_bytes(*b"RLCK");
+/// Earlier releases cannot read it, so a shard writes it only while its journal is open.
+const VERSION_WITH_BASE: i16 = 8;
 /// The same layout, beside a journal that may hold sync entries and remainders. Releases that do
 /// not know these would take them for a torn group, so they must not start. Version 6 had no
 /// remainders.
@@ -83,6 +91,36 @@ impl CheckpointRecord {
         let rank = |record: &Self| (record.log_sequence, record.recovery_point.offset());
         rank(self) > rank(other)
     }
+
+    /// Returns roughly how many bytes it takes in a file.
+    pub(crate) fn estimated_len(&self) -> usize {
+        let entries = self.offset_tail.len() + self.time_tail.len() + self.aborted.len();
+        112 + self.producers.len() + 12 * (entries + self.epochs.entries().len())
+    }
+}
+
+/// The base of a shard's file.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct BaseReference {
+    pub(crate) id: u64,
+    /// For each record of the base, whether it still counts.
+    pub(crate) counts: Vec<bool>,
+}
+
+impl BaseReference {
+    fn encode(&self, bytes: &mut Vec<u8>) {
+        bytes.put_u64(self.id);
+        bytes.put_u32(u32::try_from(self.counts.len()).expect("fewer logs than 2^32"));
+        for bits in self.counts.chunks(8) {
+            bytes.put_u8(bits.iter().rev().fold(0, |byte, bit| byte << 1 | u8::from(*bit)));
+        }
+    }
+
+    fn decode(rest: &mut &[u8]) -> Option<Self> {
+        let (id, count) = (rest.try_get_u64().ok()?, rest.try_get_u32().ok()? as usize);
+        let bits = rest.split_off(..count.div_ceil(8))?;
+        Some(Self { id, counts: (0..count).map(|at| bits[at / 8] >> (at % 8) & 1 == 1).collect() })
+    }
 }
 
 /// See the module.
@@ -112,9 +150,42 @@ pub(crate) fn parse_name(name: &str) -> Option<u16> {
     name.strip_prefix("shard-")?.strip_suffix(".checkpoint")?.parse().ok()
 }
 
+pub(crate) fn base_path(directory: &Path, shard: u16, id: u64) -> PathBuf {
+    journal_directory(directory).join(format!("shard-{shard}-{id:016x}.base"))
+}
+
+/// Returns the shard and the id of a base, also of an incomplete one.
+pub(crate) fn parse_base_name(name: &str) -> Option<(u16, u64)> {
+    let name = name.trim_end_matches(".tmp").strip_prefix("shard-")?.strip_suffix(".base")?;
+    let (shard, id) = name.split_once('-')?;
+    Some((shard.parse().ok()?, u64::from_str_radix(id, 16).ok()?))
+}
+
 impl ShardCheckpoint {
-    /// Reads the file at `path`, which is of `shard`.
-    pub(crate) async fn read(disk: &Disk, path: &Path, shard: u16) -> Result<Self, StorageError> {
+    /// Reads the file of `shard` and its base.
+    pub(crate) async fn read(
+        disk: &Disk,
+        directory: &Path,
+        shard: u16,
+    ) -> Result<Self, StorageError> {
+        let (mut checkpoint, base) = Self::read_file(disk, &path(directory, shard), shard).await?;
+        if let Some(BaseReference { id, counts }) = base {
+            let path = base_path(directory, shard, id);
+            let records = Self::read_file(disk, &path, shard).await?.0.records;
+            if records.len() != counts.len() {
+                return Err(StorageError::corrupt(&path, "it is the base of another checkpoint"));
+            }
+            let records = records.into_iter().zip(counts);
+            checkpoint.records.extend(records.filter(|it| it.1).map(|it| it.0));
+        }
+        Ok(checkpoint)
+    }
+
+    async fn read_file(
+        disk: &Disk,
+        path: &Path,
+        shard: u16,
+    ) -> Result<(Self, Option<BaseReference>), StorageError> {
         let bytes = disk.read(path, FILE_BYTES_MAX).await;
         let bytes = bytes.map_err(StorageError::io("read", path))?;
         Self::decode(&bytes, shard).map_err(|reason| {
@@ -129,9 +200,18 @@ impl ShardCheckpoint {
 
     /// Returns the bytes of the file of `shard`.
     pub(crate) fn encode(&self, shard: u16) -> Vec<u8> {
+        self.encode_with(shard, None)
+    }
+
+    /// Like [`Self::encode`], where further records are in a `base`.
+    pub(crate) fn encode_with(&self, shard: u16, base: Option<&BaseReference>) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(64 + self.records.len() * 160);
         bytes.put_u32(MAGIC);
         bytes.put_u32(0);
+        if let Some(base) = base {
+            bytes.put_i16(VERSION_WITH_BASE);
+            base.encode(&mut bytes);
+        }
         bytes.put_i16(if self.has_sync_entries { VERSION_WITH_SYNC_ENTRIES } else { VERSION });
         bytes.put_u16(shard);
         bytes.put_u64(self.journal_id);
@@ -149,7 +229,7 @@ impl ShardCheckpoint {
         bytes
     }
 
-    fn decode(bytes: &[u8], shard: u16) -> Result<Self, &'static str> {
+    fn decode(bytes: &[u8], shard: u16) -> Result<(Self, Option<BaseReference>), &'static str> {
         let mut rest = bytes;
         let magic = rest.try_get_u32().map_err(|_| "the file is too short")?;
         let crc = rest.try_get_u32().map_err(|_| "the file is too short")?;
@@ -159,7 +239,12 @@ impl ShardCheckpoint {
         if crc32c::crc32c(rest) != crc {
             return Err("the checksum does not match");
         }
-        Self::decode_fields(&mut rest, shard).unwrap_or(Err("the file is cut short"))
+        let (mut base, cut_short) = (None, "the file is cut short");
+        if let Some(behind) = rest.strip_prefix(&VERSION_WITH_BASE.to_be_bytes()) {
+            rest = behind;
+            base = Some(BaseReference::decode(&mut rest).ok_or(cut_short)?);
+        }
+        Ok((Self::decode_fields(&mut rest, shard).unwrap_or(Err(cut_short))?, base))
     }
 
     /// Decodes the fields. The outer error means that some are missing.
@@ -364,7 +449,7 @@ mod tests {
     #[test]
     fn a_checkpoint_reads_back_and_damage_is_refused() {
         let bytes = sample().encode(3);
-        assert_eq!(ShardCheckpoint::decode(&bytes, 3), Ok(sample()));
+        assert_eq!(ShardCheckpoint::decode(&bytes, 3), Ok((sample(), None)));
         assert!(ShardCheckpoint::decode(&bytes, 4).is_err(), "another shard's");
         for at in 0..bytes.len() {
             assert!(ShardCheckpoint::decode(&bytes[..at], 3).is_err(), "cut at {at}");
@@ -387,16 +472,16 @@ mod tests {
         // The count of no transaction indexes.
         bytes.truncate(bytes.len() - 4);
         as_version(&mut bytes, VERSION_WITHOUT_TRANSACTIONS);
-        assert_eq!(ShardCheckpoint::decode(&bytes, 3), Ok(checkpoint.clone()));
+        assert_eq!(ShardCheckpoint::decode(&bytes, 3), Ok((checkpoint.clone(), None)));
         // The fields about the journal's files come behind version, shard, id and group.
         bytes.drain(PREFIX_LEN + 20..PREFIX_LEN + 42);
         as_version(&mut bytes, VERSION_WITHOUT_EXTENT);
         (checkpoint.extent, checkpoint.shards) = (Extent::default(), 0);
-        assert_eq!(ShardCheckpoint::decode(&bytes, 3), Ok(checkpoint.clone()));
+        assert_eq!(ShardCheckpoint::decode(&bytes, 3), Ok((checkpoint.clone(), None)));
         // Two counts of no entries.
         bytes.truncate(bytes.len() - 8);
         as_version(&mut bytes, VERSION_WITHOUT_ENTRIES);
-        assert_eq!(ShardCheckpoint::decode(&bytes, 3), Ok(checkpoint));
+        assert_eq!(ShardCheckpoint::decode(&bytes, 3), Ok((checkpoint, None)));
     }
 
     #[test]

@@ -79,7 +79,7 @@ fn parse_file_name(name: &str) -> Option<(u16, u32)> {
 }
 
 /// Returns the directory of the journals and checkpoints of all shards.
-pub(crate) fn journal_directory(directory: &Path) -> PathBuf {
+pub fn journal_directory(directory: &Path) -> PathBuf {
     directory.join("journal")
 }
 

@@ -10,11 +10,16 @@
 //! then for each batch before a producer's last, the oldest first, 32 bytes:
 //! producer id i64 · last sequence i32 · last offset i64 · offset delta i32 · timestamp i64
 //! ```
+//!
+//! In a checkpoint, a producer has two entries if its timestamp does not tell when it last appended.
+//! The first has that time as its timestamp. Earlier releases keep only the second, so a rollback
+//! needs no migration. The first producer always has two, which tells this format from theirs.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use ringlane_batch::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 
+use crate::producer_state::ages::append_time;
 use crate::producer_state::{BATCHES_MAX, Producer, ProducerState, SeenBatch, SequenceReuse};
 
 const VERSION: i16 = 1;
@@ -26,20 +31,27 @@ const EARLIER_LEN: usize = 32;
 
 /// Returns the file's bytes for `state`.
 pub(crate) fn encode(state: &ProducerState) -> Vec<u8> {
+    encode_dating(state, |_, _| false)
+}
+
+/// Like [`encode`], with the times of the last appends.
+pub(crate) fn encode_for_checkpoint(state: &ProducerState) -> Vec<u8> {
+    encode_dating(state, |index, producer| index == 0 || !producer.is_dated_by_timestamp())
+}
+
+fn encode_dating(state: &ProducerState, needs_date: fn(usize, &Producer) -> bool) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(ENTRIES_AT + ENTRY_LEN * state.producers.len());
     bytes.extend(VERSION.to_be_bytes());
-    bytes.extend([0; 4]);
-    let count =
-        i32::try_from(state.producers.len()).expect("producers are bounded by their expiry");
-    bytes.extend(count.to_be_bytes());
-    for (id, producer) in &state.producers {
-        encode_producer(&mut bytes, *id, producer);
+    bytes.resize(ENTRIES_AT, 0);
+    for (index, (id, producer)) in state.producers.iter().enumerate() {
+        if needs_date(index, producer) {
+            encode_producer(&mut bytes, *id, producer, producer.last_seen_ms);
+        }
+        encode_producer(&mut bytes, *id, producer, producer.last_timestamp.0);
     }
-    assert_eq!(
-        bytes.len(),
-        ENTRIES_AT + ENTRY_LEN * state.producers.len(),
-        "entries are fixed-size"
-    );
+    let count = i32::try_from((bytes.len() - ENTRIES_AT) / ENTRY_LEN);
+    let count = count.expect("producers are bounded by their expiry");
+    bytes[COUNT_AT..ENTRIES_AT].copy_from_slice(&count.to_be_bytes());
     for (id, producer) in &state.producers {
         let earlier = producer.batches.len().saturating_sub(1);
         for batch in producer.batches.iter().take(earlier) {
@@ -51,14 +63,14 @@ pub(crate) fn encode(state: &ProducerState) -> Vec<u8> {
     bytes
 }
 
-fn encode_producer(bytes: &mut Vec<u8>, id: ProducerId, producer: &Producer) {
+fn encode_producer(bytes: &mut Vec<u8>, id: ProducerId, producer: &Producer, timestamp: i64) {
     let last = producer.batches.back();
     bytes.extend(id.0.to_be_bytes());
     bytes.extend(producer.epoch.0.to_be_bytes());
     bytes.extend(last.map_or(Sequence::NONE, |b| b.last_sequence).0.to_be_bytes());
     bytes.extend(last.map_or(Offset(-1), |b| b.last_offset).0.to_be_bytes());
     bytes.extend(last.map_or(0, |b| b.offset_delta).to_be_bytes());
-    bytes.extend(producer.last_timestamp.0.to_be_bytes());
+    bytes.extend(timestamp.to_be_bytes());
     bytes.extend(producer.coordinator_epoch.to_be_bytes());
     bytes.extend(producer.transaction_start.unwrap_or(Offset(-1)).0.to_be_bytes());
 }
@@ -90,9 +102,15 @@ pub(crate) fn decode(bytes: &[u8], now_ms: i64) -> Result<ProducerState, &'stati
     if earlier_len.is_none_or(|len| !len.is_multiple_of(EARLIER_LEN)) {
         return Err("the snapshot's count does not match its length");
     }
-    let mut producers = BTreeMap::new();
+    let (mut producers, mut is_dated) = (BTreeMap::<_, Box<Producer>>::new(), false);
     for _ in 0..count {
-        let (id, producer) = decode_producer(&mut fields, now_ms)?;
+        let (id, mut producer) = decode_producer(&mut fields, now_ms)?;
+        let date = producers.get(&id).map(|first| first.last_timestamp.0);
+        is_dated |= date.is_some();
+        if is_dated {
+            producer.last_seen_ms =
+                date.unwrap_or(append_time(producer.last_timestamp)).min(now_ms);
+        }
         producers.insert(id, Box::new(producer));
     }
     while !fields.0.is_empty() {

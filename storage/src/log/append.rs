@@ -729,6 +729,11 @@ impl LogState {
         assert!(batch.base_offset() >= self.offsets().end.offset(), "offsets only grow");
         self.assign_epoch(batch.leader_epoch(), batch.base_offset());
         self.producers.observe(batch, now_ms);
+        self.copied_ages.take_if(|ages| !ages.covers(batch));
+        if let Some(ages) = &self.copied_ages {
+            let expiration_ms = self.config.producer_id_expiration_ms;
+            self.producers.date(batch.producer_id(), ages, now_ms, expiration_ms);
+        }
         self.active_mut().appended_ms = now_ms;
         let end = batch.next_offset();
         self.move_offsets(|offsets| offsets.end.0 = end.0);

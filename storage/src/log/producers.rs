@@ -1,18 +1,39 @@
-//! Carries producer state to a replica that copies a log from its start. The batches that built
+//! Expires producer state, and carries it to a replica that copies a log. The batches that built
 //! the state may be only in a remote store, while retries and transactions still depend on them.
 
-use ringlane_batch::{Offset, ProducerId};
+use ringlane_batch::{LeaderEpoch, Offset, ProducerId};
 
 use super::Log;
 use super::truncate::checkpoint_when_there_is_room;
 use super::write::direct::wait_for_direct_write;
-use crate::checkpoint::log_part::checkpoint_log;
+use crate::checkpoint::log_part::{checkpoint_log, mark_dirty};
 use crate::error::StorageError;
 use crate::kafka_files::producer_snapshot;
 use crate::producer_state::ProducerState;
+use crate::producer_state::ages::ProducerAges;
 use crate::recovery::aborted::{SegmentFile, follow};
 use crate::recovery::start::read_snapshot;
 use crate::types::OpenTransaction;
+
+/// See [`Log::expire_producers`].
+pub(super) fn expire(log: &Log) {
+    let mut state = log.0.state.borrow_mut();
+    let (before, expiration_ms) = (state.producers.len(), state.config.producer_id_expiration_ms);
+    state.producers.expire(log.0.reactor.wall_clock_ms(), expiration_ms);
+    let is_record_outdated = state.producers.len() < before && state.takes_entries().is_ok();
+    drop(state);
+    if is_record_outdated {
+        mark_dirty(log);
+    }
+}
+
+/// See [`Log::producer_ages`].
+pub(super) fn ages(log: &Log, leader_epoch: LeaderEpoch) -> ProducerAges {
+    let mut ages = ProducerAges::by_timestamps(leader_epoch, log.log_end().offset());
+    let (state, now_ms) = (log.0.state.borrow(), log.0.reactor.wall_clock_ms());
+    state.producers.add_ages(&mut ages, now_ms, state.config.producer_id_expiration_ms);
+    ages
+}
 
 /// See [`Log::producers_at`].
 pub(super) async fn snapshot_at(
@@ -74,8 +95,10 @@ pub(super) async fn inherit(
     offset: Offset,
     snapshot: &[u8],
 ) -> Result<(), StorageError> {
-    let producers = producer_snapshot::decode(snapshot, log.0.reactor.wall_clock_ms());
-    let producers = producers.map_err(|reason| StorageError::corrupt(&log.directory(), reason))?;
+    let now_ms = log.0.reactor.wall_clock_ms();
+    let producers = producer_snapshot::decode(snapshot, now_ms);
+    let mut producers =
+        producers.map_err(|reason| StorageError::corrupt(&log.directory(), reason))?;
     let _files_guard = log.0.files_mutex.acquire().await;
     let _append_guard = log.0.append_mutex.acquire().await;
     if producers.producers.is_empty() || log.size_bytes() > 0 || log.log_end().offset() != offset {
@@ -85,6 +108,11 @@ pub(super) async fn inherit(
     checkpoint_when_there_is_room(log).await?;
     {
         let mut state = log.0.state.borrow_mut();
+        if let Some(ages) = &state.copied_ages {
+            for id in Vec::from_iter(producers.producers.keys().copied()) {
+                producers.date(id, ages, now_ms, state.config.producer_id_expiration_ms);
+            }
+        }
         state.producers = producers;
         // A truncation rebuilds the producers from this file.
         state.checkpoint.add_snapshot(offset, snapshot.to_vec());

@@ -21,6 +21,7 @@ use crate::config::LogConfig;
 use crate::error::StorageError;
 use crate::kafka_files::leader_epochs::LeaderEpochs;
 use crate::producer_state::ProducerState;
+use crate::producer_state::ages::ProducerAges;
 use crate::segment::Segment;
 use crate::types::LogKey;
 
@@ -101,6 +102,8 @@ pub(crate) struct LogState {
     pub(crate) segments: Vec<Segment>,
     offsets: Offsets,
     pub(crate) producers: ProducerState,
+    /// Dates the batches that this replica is copying.
+    pub(crate) copied_ages: Option<Box<ProducerAges>>,
     pub(crate) epochs: LeaderEpochs,
     /// Leaders of earlier epochs append nothing more.
     pub(crate) fence: LeaderEpoch,
@@ -145,6 +148,7 @@ impl LogState {
             spans: SpanBounds::default(),
             cleaning: Cleaning::default(),
             indexes_distrusted: 0,
+            copied_ages: None,
             status: Status::Open,
         };
         state.replace_with(loaded);

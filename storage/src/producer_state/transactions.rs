@@ -50,6 +50,10 @@ impl Transactions {
         }
     }
 
+    pub(crate) fn open_producers(&self) -> impl Iterator<Item = ProducerId> {
+        self.open.iter().map(|(_, id)| *id)
+    }
+
     /// Returns where the earliest open transaction begins.
     pub(crate) fn first_open(&self) -> Option<Offset> {
         self.open.first().map(|(first, _)| *first)

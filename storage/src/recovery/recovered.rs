@@ -15,7 +15,9 @@ use super::plan::{Planned, ReplayedLog};
 use super::proof::{Proof, ReplayedEnd, SyncPoint};
 use super::replay::Replayed;
 use super::salvage::{self, Salvaged};
-use crate::checkpoint::shard_file::{CheckpointRecord, ShardCheckpoint, parse_name, path};
+use crate::checkpoint::shard_file::{
+    CheckpointRecord, ShardCheckpoint, parse_base_name, parse_name, path,
+};
 use crate::error::StorageError;
 use crate::journal::{Extent, ListedLog, journal_directory, journals, remove_journal};
 use crate::kafka_files::leader_epochs::LeaderEpochs;
@@ -114,6 +116,8 @@ pub struct Recovered {
     salvaged: BTreeMap<LogKey, Salvaged>,
     /// Files that nothing needs once the journals begin anew.
     leftovers: Vec<PathBuf>,
+    /// The bases of checkpoints that the last run has left.
+    bases: Vec<PathBuf>,
     /// Logs whose salvage files do not count, as the journals have their entries, too.
     superseded: BTreeSet<LogKey>,
     /// Logs that have more in the journals than their records cover, and whose directories are not
@@ -146,11 +150,14 @@ impl Recovered {
             Err(error) => return Err(StorageError::io("list", &dir)(error)),
         };
         for shard in names.iter().filter_map(|entry| parse_name(&entry.name)) {
-            let read = ShardCheckpoint::read(disk, &path(directory, shard), shard).await?;
+            let read = ShardCheckpoint::read(disk, directory, shard).await?;
             recovered.take_checkpoint(shard, read);
         }
         recovered.departed = departed::last_entries_in(&names);
         for entry in &names {
+            if parse_base_name(&entry.name).is_some() {
+                recovered.bases.push(dir.join(&entry.name));
+            }
             if entry.name.ends_with(".kept.tmp") || departed::parse_name(&entry.name).is_some() {
                 recovered.leftovers.push(dir.join(&entry.name));
             }
@@ -365,6 +372,13 @@ impl Recovered {
                 removed => removed.map_err(StorageError::io("remove", &path))?,
             }
             disk.sync_dir(&dir).await.map_err(StorageError::io("sync", &dir))?;
+        }
+        // Every shard has written its file without a base since the start.
+        for path in &self.bases {
+            match disk.remove_file(path).await {
+                Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+                removed => removed.map_err(StorageError::io("remove", path))?,
+            }
         }
         // What a killed shard that is no more was about to put in its file's place.
         let names = disk.list(&dir).await.map_err(StorageError::io("list", &dir))?;

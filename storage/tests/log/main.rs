@@ -15,6 +15,7 @@ mod log_stories;
 mod many_logs;
 mod model;
 mod open_files;
+mod producer_ages;
 mod real_disk;
 mod rebuilt_transaction_indexes;
 mod relocation;

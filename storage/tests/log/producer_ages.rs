@@ -1,0 +1,130 @@
+//! A producer expires once, by the time of its last append, whatever has loaded or copied it. Until
+//! then, a quiet log's producers cost the checkpoints of other logs nothing.
+
+use std::path::Path;
+
+use ringlane_batch::{Offset, PartitionIndex, batches};
+use ringlane_reactor::Reactor;
+use ringlane_reactor::sim::{CrashKind, HostId, Options, Simulation};
+use ringlane_storage::{Log, LogConfig, LogManager, Origin};
+
+use crate::common::*;
+
+const HOUR_MS: i64 = 3_600_000;
+
+/// Appends a batch of producer `id` as if it had come `age` hours ago, stamped `stamp` hours ago.
+async fn append_aged(reactor: &Reactor, log: &Log, id: i64, (age, stamp): (i64, i64)) {
+    let now_ms = reactor.wall_clock_ms();
+    let mut bytes = batch_of(&[now_ms - stamp * HOUR_MS], 1, Some((id, 0, 0)));
+    log.append(&mut bytes, EPOCH, Origin::Client, now_ms - age * HOUR_MS).await.unwrap();
+}
+
+/// Producer 0 has expired, 1 and 2 have four hours left, and 3 and 4 a day.
+fn with_producers() -> (Simulation, HostId) {
+    let (mut simulation, host) = world(Options::seed(1));
+    simulation.block_on(host, async |reactor: Reactor| {
+        let log = create(&reactor, LogConfig::default()).await;
+        for (id, times) in (0..).zip([(30, 30), (20, 20), (20, 900), (0, 900), (0, 0)]) {
+            append_aged(&reactor, &log, id, times).await;
+        }
+        append(&log, batch(1)).await;
+        log.close().await.unwrap();
+    });
+    (simulation, host)
+}
+
+fn assert_ages(mut simulation: Simulation, host: HostId, log: Log) {
+    for (hours, left) in [(0, &[1, 2, 3, 4][..]), (3, &[1, 2, 3, 4]), (2, &[3, 4]), (20, &[])] {
+        simulation.jump_wall_clock(host, hours * HOUR_MS);
+        let log = log.clone();
+        simulation.block_on(host, async move |_| {
+            log.expire_producers();
+            assert_eq!(Vec::from_iter(log.producers().iter().map(|it| it.producer_id.0)), left);
+        });
+    }
+}
+
+async fn second_log(manager: &LogManager) -> Log {
+    let (dir, key) = (Path::new("/data/orders-9"), (TOPIC, PartitionIndex(9)));
+    Log::create(manager, dir, key, LogConfig::default()).await.unwrap()
+}
+
+#[test]
+fn a_restart_and_a_truncation_keep_the_ages() {
+    for end in [6, 5] {
+        let (mut simulation, host) = with_producers();
+        simulation.crash(host, CrashKind::Power);
+        let log = simulation.block_on(host, async move |reactor: Reactor| {
+            let log = open(&reactor, LogConfig::default()).await;
+            log.truncate_to(Offset(end)).await.unwrap();
+            log
+        });
+        assert_ages(simulation, host, log);
+    }
+}
+
+#[test]
+fn a_copy_gets_the_ages_of_its_leader() {
+    let (mut simulation, host) = with_producers();
+    simulation.crash(host, CrashKind::Power);
+    let copy = simulation.block_on(host, async |reactor: Reactor| {
+        let (manager, leader) = open_with_manager(&reactor, LogConfig::default()).await;
+        let copy = second_log(&manager).await;
+        copy.date_copies(Some(leader.producer_ages(EPOCH)));
+        for batch in batches(&read_all(&leader).await) {
+            let (mut bytes, now_ms) = (batch.unwrap().as_bytes().to_vec(), reactor.wall_clock_ms());
+            copy.append(&mut bytes, EPOCH, Origin::Replication, now_ms).await.unwrap();
+        }
+        assert_eq!(copy.producer_count(), 4, "the expired one is not kept until the next check");
+        copy
+    });
+    assert_ages(simulation, host, copy);
+}
+
+/// Returns the bytes of the shard's file, and the number of its bases.
+async fn checkpoint_files(reactor: &Reactor) -> (u64, usize) {
+    let files = reactor.disk().list(Path::new("/data/journal")).await.unwrap();
+    let own = files.iter().find(|file| file.name == "shard-0.checkpoint").unwrap();
+    (own.len, files.iter().filter(|file| file.name.contains(".base")).count())
+}
+
+#[test]
+fn quiet_producers_are_written_once_and_survive_a_crash_at_any_step() {
+    const PRODUCERS: usize = 3000;
+    for cuts in 0.. {
+        let (mut simulation, host) = world(Options::seed(cuts));
+        let (manager, quiet, busy) = simulation.block_on(host, async |reactor: Reactor| {
+            let manager = manager(&reactor).await;
+            let config = LogConfig { durable: false, ..LogConfig::default() };
+            let quiet = Log::create(&manager, &dir(), KEY, config).await.unwrap();
+            begin(&manager).await;
+            for id in 0..PRODUCERS {
+                append_aged(&reactor, &quiet, id as i64, (0, 900)).await;
+            }
+            let busy = second_log(&manager).await;
+            quiet.checkpoint().await.unwrap();
+            (manager, quiet, busy)
+        });
+        simulation.crash_at(host, cuts, CrashKind::Power);
+        let ended = simulation.try_block_on(host, async move |reactor: Reactor| {
+            for _ in 0..2 {
+                append(&quiet, batch(1)).await;
+                quiet.checkpoint().await.unwrap();
+                busy.checkpoint().await.unwrap();
+                assert!(matches!(checkpoint_files(&reactor).await, (..1000, 1)));
+            }
+            assert!(manager.close().await);
+            assert_eq!(checkpoint_files(&reactor).await.1, 0, "older releases can read it");
+        });
+        simulation.crash(host, CrashKind::Power);
+        simulation.block_on(host, async move |reactor: Reactor| {
+            let manager = crate::common::manager(&reactor).await;
+            let (log, report) = Log::open(&manager, &dir(), KEY, small()).await.unwrap();
+            assert!(report.recovery_point.0 >= PRODUCERS as i64, "cut at {cuts}");
+            assert_eq!(log.producer_count(), PRODUCERS, "cut at {cuts}");
+        });
+        if ended.is_ok() {
+            break;
+        }
+    }
+}

@@ -1,7 +1,7 @@
 //! The groups of one `__consumer_offsets` partition: finds the group that a request names, runs it,
 //! and keeps the deadlines of all groups in order.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use ringlane_batch::ProducerId;
@@ -34,7 +34,7 @@ pub struct Groups {
     pub(super) jobs: Jobs,
     pub(super) entries: BTreeMap<String, Entry>,
     /// When each group wants its tick; exactly the groups that have a `wake_at`.
-    timers: BTreeSet<(Instant, String)>,
+    pub(super) timers: BTreeSet<(Instant, String)>,
     /// Appends not yet settled, in the order of the log.
     pub(super) in_flight: BTreeMap<AppendId, InFlight>,
     pub(super) next_append: u64,
@@ -47,6 +47,9 @@ pub struct Groups {
     /// When expired offsets are looked for next, and behind which group.
     pub(super) expiry_at: Instant,
     pub(super) expiry_cursor: Option<String>,
+    /// Deleted topics whose offsets are still being removed, each with the last group that is done.
+    pub(super) deleted_topics: VecDeque<(Vec<String>, String)>,
+    pub(super) removal_at: Instant,
 }
 
 /// What became of one member of a LeaveGroup.
@@ -75,6 +78,8 @@ impl Groups {
             markers: Vec::new(),
             expiry_at: now.instant + interval,
             expiry_cursor: None,
+            deleted_topics: VecDeque::new(),
+            removal_at: now.instant,
         }
     }
 
@@ -227,6 +232,7 @@ impl Groups {
     /// When [`tick`](Self::tick) is due.
     pub fn next_deadline(&self) -> Instant {
         let timer = self.timers.first().map_or(self.expiry_at, |(at, _)| *at);
+        let timer = if self.deleted_topics.is_empty() { timer } else { timer.min(self.removal_at) };
         self.settle_at.unwrap_or(timer.min(self.expiry_at))
     }
 
@@ -242,6 +248,9 @@ impl Groups {
             } else {
                 events::with_any(self, &id, now, &mut effects, |group, cx| group.tick(cx));
             }
+        }
+        if self.removal_at <= now.instant {
+            self.continue_removal(now, &mut effects);
         }
         if self.expiry_at <= now.instant {
             self.expire_offsets(now, &mut effects);

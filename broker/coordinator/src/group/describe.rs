@@ -1,5 +1,7 @@
 //! ListGroups and DescribeGroups.
 
+use std::ops::Bound;
+
 use bytes::Bytes;
 
 use super::classic::{ClassicGroup, GroupState, Member};
@@ -96,6 +98,28 @@ impl Groups {
     /// Returns the groups of all types.
     pub fn summaries(&self) -> Vec<GroupSummary> {
         self.entries.iter().map(|(id, entry)| GroupSummary::new(id, &entry.group)).collect()
+    }
+
+    /// Returns the group whose id follows `after`, or the first. A caller can yield between two.
+    pub fn summary_after(&self, after: Option<&str>) -> Option<GroupSummary> {
+        let from = after.map_or(Bound::Unbounded, Bound::Excluded);
+        let (id, entry) = self.entries.range::<str, _>((from, Bound::Unbounded)).next()?;
+        Some(GroupSummary::new(id, &entry.group))
+    }
+
+    /// Returns the number of groups, which `groups_max` limits.
+    pub fn group_count(&self) -> usize {
+        self.entries.len()
+    }
+
+    /// Returns the type, the members and the pending members of each group that has any.
+    pub fn sizes(&self) -> impl Iterator<Item = (GroupType, usize, usize)> {
+        // Every member has a deadline.
+        let groups = self.timers.iter().filter_map(|(_, id)| Some(&self.entries.get(id)?.group));
+        groups.map(|group| match group.view() {
+            View::Classic(it) => (GroupType::Classic, it.members.len(), it.pending_members.len()),
+            View::Modern(it) => (group.group_type(), it.member_count(), 0),
+        })
     }
 
     /// Returns the type of a group that exists.

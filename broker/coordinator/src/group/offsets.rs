@@ -166,8 +166,9 @@ impl Offsets {
 
     /// The partitions of such topics with an offset, visible or not.
     pub(super) fn partitions(&self, is_wanted: impl Fn(&str) -> bool) -> Vec<(String, i32)> {
-        let stored = self.iter().map(|(topic, partition, _)| (topic, partition));
-        let wanted = stored.chain(self.pending()).filter(|(topic, _)| is_wanted(topic));
+        let stored = self.committed.iter().filter(|(topic, _)| is_wanted(topic));
+        let stored = stored.flat_map(|(topic, all)| all.keys().map(|at| (topic.as_str(), *at)));
+        let wanted = stored.chain(self.pending().filter(|(topic, _)| is_wanted(topic)));
         let wanted: BTreeSet<_> = wanted.collect();
         wanted.into_iter().map(|(topic, partition)| (topic.to_owned(), partition)).collect()
     }

@@ -23,6 +23,9 @@ const TOMBSTONES_PER_APPEND: usize = 1_000;
 const EXPIRY_GROUPS_PER_TICK: usize = 100;
 /// The time between two such goes of one search.
 const EXPIRY_PAUSE: Duration = Duration::from_millis(10);
+/// Groups and offsets that one tick visits after a topic was deleted, and the time to the next.
+const REMOVAL_STEPS_PER_TICK: usize = 2_000;
+const REMOVAL_PAUSE: Duration = Duration::from_millis(2);
 
 /// Returns the records that delete these offsets.
 fn tombstones(group_id: &str, partitions: &[(String, i32)]) -> Vec<Record> {
@@ -180,15 +183,46 @@ impl Groups {
         effects
     }
 
-    /// These topics are deleted, so their offsets go.
+    /// These topics are deleted, so their offsets go. With many groups, later ticks finish that.
     pub fn forget_topics(&mut self, topics: &[&str]) -> Effects {
         let mut effects = Effects::default();
-        let ids: Vec<String> = self.entries.keys().cloned().collect();
-        for id in ids {
-            let gone = self.entries[&id].offsets.partitions(|topic| topics.contains(&topic));
-            self.append_tombstones(&id, gone, false, &mut effects);
-        }
+        self.remove_offsets(topics.iter().map(|it| it.to_string()).collect(), None, &mut effects);
         effects
+    }
+
+    pub(super) fn continue_removal(&mut self, now: Now, effects: &mut Effects) {
+        if let Some((topics, done)) = self.deleted_topics.pop_front() {
+            self.remove_offsets(topics, Some(done), effects);
+            self.removal_at = now.instant + REMOVAL_PAUSE;
+        }
+    }
+
+    /// Removes the offsets of deleted `topics` from some groups after `done`, and queues the rest.
+    fn remove_offsets(&mut self, topics: Vec<String>, done: Option<String>, effects: &mut Effects) {
+        let (mut removals, mut steps) = (Vec::new(), 0);
+        let from = done.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
+        for (id, Entry { offsets, .. }) in self.entries.range::<String, _>((from, Bound::Unbounded))
+        {
+            let mut gone = offsets.partitions(|topic| topics.iter().any(|it| it == topic));
+            steps += 1 + gone.len();
+            // The group may have committed to a new topic of that name since the deletion.
+            gone.retain(|(topic, index)| {
+                done.is_none()
+                    || self.metadata.topic(topic).is_none()
+                    || !offsets.is_pending(topic, *index)
+                        && offsets.committed(topic, *index, &*self.metadata).is_none()
+            });
+            if !gone.is_empty() {
+                removals.push((id.clone(), gone));
+            }
+            if steps >= REMOVAL_STEPS_PER_TICK {
+                self.deleted_topics.push_back((topics, id.clone()));
+                break;
+            }
+        }
+        for (id, gone) in removals {
+            self.append_tombstones(&id, gone, false, effects);
+        }
     }
 
     /// Continues the search for expired offsets, or begins one. A group without members and without

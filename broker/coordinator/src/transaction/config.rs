@@ -49,7 +49,7 @@ impl Default for TransactionConfig {
             id_expiration_ms: 7 * 24 * 60 * 60 * 1_000,
             two_phase_commit: false,
             version: TransactionVersion::V2,
-            ids_max: 100_000,
+            ids_max: 1_000_000,
             partitions_max: 10_000,
         }
     }

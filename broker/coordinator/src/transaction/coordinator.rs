@@ -18,7 +18,7 @@ use super::init::InitRequest;
 use super::partitions::Partitions;
 use super::records;
 use super::request::{AppendError, Now, Producer};
-use super::state::Transaction;
+use super::state::{Transaction, TransactionState};
 
 /// The time after which the coordinator tries again what nobody else would ask for: to abort an old
 /// transaction, to complete a prepared one, to forget an unused transactional id.
@@ -66,8 +66,16 @@ pub struct Transactions {
     pub(super) entries: BTreeMap<Rc<str>, Entry>,
     /// Exactly the entries that have a `wake_at`.
     pub(super) timers: BTreeSet<(Instant, Rc<str>)>,
+    /// Exactly the entries whose transaction is ongoing or waits for its markers.
+    pub(super) open: BTreeSet<Rc<str>>,
+    /// The most partitions that a transaction has asked for since this was last taken.
+    partitions_peak: usize,
     awaited: BTreeMap<u64, Awaited>,
     next_number: u64,
+}
+
+fn is_open(transaction: &Transaction) -> bool {
+    transaction.state == TransactionState::Ongoing || transaction.state.prepared().is_some()
 }
 
 impl Transactions {
@@ -80,6 +88,8 @@ impl Transactions {
             coordinator_epoch,
             entries: BTreeMap::new(),
             timers: BTreeSet::new(),
+            open: BTreeSet::new(),
+            partitions_peak: 0,
             awaited: BTreeMap::new(),
             next_number: 0,
         }
@@ -88,6 +98,17 @@ impl Transactions {
     /// Takes new settings, for requests and deadlines from now on.
     pub fn configure(&mut self, config: TransactionConfig) {
         self.config = config;
+    }
+
+    /// Returns the number of transactional ids, which `ids_max` limits.
+    pub fn id_count(&self) -> usize {
+        self.entries.len()
+    }
+
+    /// Returns the most partitions that a transaction has asked for since the last call, up to
+    /// `partitions_max`.
+    pub fn take_partitions_peak(&mut self) -> usize {
+        std::mem::take(&mut self.partitions_peak)
     }
 
     /// InitProducerId. The answer is among these effects or later ones.
@@ -242,6 +263,9 @@ impl Transactions {
     }
 
     pub(super) fn insert(&mut self, id: Rc<str>, transaction: Transaction) {
+        if is_open(&transaction) {
+            self.open.insert(id.clone());
+        }
         let entry = Entry { transaction, change: None, wake_at: None };
         let before = self.entries.insert(id, entry);
         assert!(before.is_none(), "a transactional id is made once");
@@ -261,7 +285,12 @@ impl Transactions {
         let is_changing = entry.change.is_some() || transaction.state.prepared().is_some();
         let config = &self.config;
         match cause.decide(Situation { transaction, is_changing, new_id, config, now }) {
-            Err(error) => effects.answers.extend(cause.answer(Err(error))),
+            Err(error) => {
+                if let (Cause::Add(_), TransactionError::TransactionAbortable) = (&cause, error) {
+                    self.partitions_peak = config.partitions_max;
+                }
+                effects.answers.extend(cause.answer(Err(error)));
+            }
             Ok(Decision::Keep) => effects.answers.extend(cause.answer(Ok(transaction))),
             Ok(Decision::WantProducerId) => {
                 assert!(new_id.is_none(), "one producer id is enough");
@@ -319,6 +348,11 @@ impl Transactions {
         };
         match result {
             Ok(()) => {
+                match is_open(&next) {
+                    true => self.open.insert(id.clone()),
+                    false => self.open.remove(id),
+                };
+                self.partitions_peak = self.partitions_peak.max(next.partitions.len());
                 entry.transaction = *next;
                 effects.answers.extend(cause.answer(Ok(&entry.transaction)));
                 self.go_on(id, now, effects);

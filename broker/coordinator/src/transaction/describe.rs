@@ -88,11 +88,7 @@ impl Transactions {
 
     /// Returns the start time of each transaction that is ongoing or waits for its markers.
     pub fn open_since_ms(&self) -> impl Iterator<Item = i64> {
-        let is_open = |state: TransactionState| {
-            state == TransactionState::Ongoing || state.prepared().is_some()
-        };
-        let all = self.entries.values().map(|entry| &entry.transaction);
-        all.filter(move |one| is_open(one.state)).map(|one| one.started_ms)
+        self.open.iter().filter_map(|id| Some(self.entries.get(id)?.transaction.started_ms))
     }
 
     /// DescribeTransactions, for one transactional id.

@@ -279,6 +279,28 @@ fn the_offsets_of_deleted_topics_go() {
 }
 
 #[test]
+fn the_offsets_of_many_groups_are_removed_over_several_ticks() {
+    let mut shell = Shell::new();
+    let (ids, mut effects) =
+        (Vec::from_iter((0..1100).map(|n| format!("{n}"))), Effects::default());
+    for id in &ids {
+        let request = shell.commit_request(&simple(), "orders", 1);
+        let request = CommitRequest { group_id: id.clone(), ..request };
+        effects.appends.extend(shell.groups.commit(request, shell.now).appends);
+    }
+    shell.take(effects);
+    shell.settle();
+    let left = |shell: &Shell| ids.iter().flat_map(|id| shell.groups.all_committed(id)).count();
+    let effects = shell.groups.forget_topics(&["orders"]);
+    shell.take(effects);
+    shell.settle();
+    assert_eq!(left(&shell), 100);
+    shell.advance(10);
+    shell.settle();
+    assert_eq!(left(&shell), 0);
+}
+
+#[test]
 fn offsets_are_deleted_unless_members_need_them() {
     let mut shell = Shell::new();
     let delete = |shell: &mut Shell, topics: &[&str]| {

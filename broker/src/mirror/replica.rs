@@ -107,7 +107,9 @@ impl Replica for Led {
     fn append<'a>(&'a self, batch: &'a mut [u8]) -> LocalFuture<'a, Result<()>> {
         Box::pin(async move {
             self.check_epoch()?;
-            let base_offset = BatchView::parse(batch).map_err(Error::unavailable)?.base_offset();
+            let view = BatchView::parse(batch).map_err(Error::unavailable)?;
+            let base_offset = view.base_offset();
+            self.partition.date_mirrored(view.next_offset());
             stamp(batch, base_offset, self.epoch);
             let now_ms = self.shard.reactor.wall_clock_ms();
             let appended = self.partition.append(batch, Origin::Replication, now_ms).await;

@@ -52,7 +52,8 @@ impl FullDisks {
                 *at = now_ms;
                 false
             }
-            Some(at) => now_ms - *at >= QUIET_MS,
+            // The wall clock may have been set back.
+            Some(at) => (now_ms - *at).abs() >= QUIET_MS,
             None => is_full,
         };
         if !is_news {
@@ -99,6 +100,7 @@ mod tests {
         assert_eq!(news(false, 5_000 + QUIET_MS), [false]);
         assert_eq!(news(false, 6_000 + QUIET_MS), [false; 0]);
         assert_eq!(news(true, 7_000 + QUIET_MS), [true]);
+        assert_eq!(news(false, -3_600_000), [false]);
     }
 
     #[test]

@@ -26,7 +26,7 @@ use ringlane_mirror::Access;
 use ringlane_reactor::{Instant, Notified, Notify, Reactor};
 use ringlane_storage::{
     AcknowledgeableListener, AppendError, Appended, BatchBuffer, Log, LogConfig, Origin,
-    StorageError, TransactionVersion, Verification,
+    ProducerAges, StorageError, TransactionVersion, Verification,
 };
 
 use crate::config::TopicConfig;
@@ -463,6 +463,12 @@ impl Partition {
         }
         self.admit(origin, epoch)?;
         self.note_append(self.log.append_buffer(batch, epoch, origin, now_ms).await, len, now_ms)
+    }
+
+    /// Dates the mirrored batches before `end` by their timestamps, as Kafka does. The source does
+    /// not say when they were appended.
+    pub(crate) fn date_mirrored(&self, end: Offset) {
+        self.log.date_copies(Some(ProducerAges::by_timestamps(self.leader_epoch.get(), end)));
     }
 
     /// Checks a batch that has passed the append gate, and has it cached if a fetch waits for it.

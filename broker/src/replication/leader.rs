@@ -266,6 +266,9 @@ impl Feed {
             State::Accepted(truncate_to) => {
                 let (log_start, purged_end) = (log.log_start().offset(), partition.purged_end());
                 frame.push_align(header, Align { truncate_to, log_start, purged_end });
+                if self.version >= V4 && truncate_to != Some(log.log_end().offset()) {
+                    frame.push_ages(header, &log.producer_ages(header.leader_epoch));
+                }
                 State::Aligning(truncate_to.unwrap_or(log_start))
             }
             State::Sending { next: from, sent } if !is_paused => {

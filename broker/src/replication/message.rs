@@ -2,8 +2,9 @@
 //! Each version appends fields to those before it. `docs/internals/replication.md` has the layout.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use ringlane_batch::{LeaderEpoch, Offset, PartitionIndex, TopicId};
+use ringlane_batch::{LeaderEpoch, Offset, PartitionIndex, ProducerId, TopicId};
 use ringlane_controller::BrokerId;
+use ringlane_storage::ProducerAges;
 
 use crate::partition::{Ack, LogSummary};
 use crate::shard::replication::Header;
@@ -14,7 +15,8 @@ pub(super) const V2: u16 = 2;
 /// The first version in which batches come with the leader's compacted end.
 const V3: u16 = 3;
 
-/// The first version in which a follower says whether consumers fetch from it.
+/// The first version in which a follower says whether consumers fetch from it, and a leader how old
+/// its producers are.
 pub(super) const V4: u16 = 4;
 
 /// Stands for an offset that is absent.
@@ -68,6 +70,8 @@ pub(super) struct Position {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum LeaderMessage {
     Align(Align),
+    /// Follows the alignment of a follower that has batches to copy.
+    Ages(ProducerAges),
     /// Whole batches, perhaps none.
     Batches(Position, BytesMut),
     /// The subscription has ended. The follower may subscribe again.
@@ -169,8 +173,19 @@ impl Reader {
                 LeaderMessage::Batches(position, batches)
             }
             2 => LeaderMessage::Reject,
+            3 if self.version >= V4 => LeaderMessage::Ages(self.producer_ages()?),
             _ => return None,
         })
+    }
+
+    fn producer_ages(&mut self) -> Option<ProducerAges> {
+        let leader_epoch = LeaderEpoch(self.frame.try_get_i32().ok()?);
+        let mut ages = ProducerAges::by_timestamps(leader_epoch, self.offset()?);
+        for _ in 0..self.frame.try_get_u32().ok()? {
+            let id = ProducerId(self.frame.try_get_i64().ok()?);
+            ages.exceptions.insert(id, self.frame.try_get_i64().ok()?);
+        }
+        Some(ages)
     }
 }
 
@@ -277,6 +292,17 @@ impl LeaderFrame {
         self.open.put_i64(align.truncate_to.map_or(all, |offset| offset.0));
         self.open.put_i64(align.log_start.0);
         put_since_v2(Some(align.purged_end), self.version, &mut self.open);
+    }
+
+    pub(super) fn push_ages(&mut self, header: Header, ages: &ProducerAges) {
+        put_header(header, 3, &mut self.open);
+        self.open.put_i32(ages.leader_epoch.0);
+        self.open.put_i64(ages.end.0);
+        self.open.put_u32(ages.exceptions.len() as u32);
+        for (id, age_ms) in &ages.exceptions {
+            self.open.put_i64(id.0);
+            self.open.put_i64(*age_ms);
+        }
     }
 
     pub(super) fn push_batches(&mut self, header: Header, position: Position, batches: Vec<Bytes>) {

@@ -32,6 +32,7 @@ impl Follower {
         match (message, current.state) {
             (LeaderMessage::Align(align), State::Subscribed) => {
                 self.following.change(header, |current| current.state = State::Aligning);
+                partition.log.date_copies(None);
                 // Other partitions go on while this one waits for the disk.
                 let align = self.clone().align(header, partition, align, version);
                 self.shard.reactor.spawn(Queue::Replication, align).detach();
@@ -47,6 +48,7 @@ impl Follower {
                     Err(error) => self.fail(header, &partition, Cause::AppendFailed, &error),
                 }
             }
+            (LeaderMessage::Ages(ages), _) => partition.log.date_copies(Some(ages)),
             (LeaderMessage::Reject, _) => {
                 self.following.back_off_rejected(header, self.shard.reactor.now());
             }
@@ -175,6 +177,9 @@ impl Follower {
                 if !follows(partition, header) {
                     break;
                 }
+            }
+            if partition.is_mirror() {
+                partition.date_mirrored(next);
             }
             let len = batch.len();
             let mut bytes = records.split_to(len);

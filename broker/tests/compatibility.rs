@@ -67,7 +67,7 @@ const SUBJECTS: &[(&str, &str)] = &[
     ("Share groups", "group.share. share. ringlane.share. errors."),
     ("Streams groups", "group.streams."),
     ("Consumer groups", "group. ringlane.group. offset"),
-    ("Producers and transactions", "producer. transaction"),
+    ("Producers and transactions", "producer. transaction ringlane.transaction."),
     ("Quotas and metrics", "quota. controller.quota. telemetry. ringlane.metrics."),
     ("Console", "ringlane.console. ringlane.http."),
     ("Schema registry", "ringlane.registry. confluent."),

@@ -372,6 +372,9 @@ settings! {
          clients, the inter-broker listener.";
     dynamic producer_id_expiration_ms: i32 = 86_400_000, "producer.id.expiration.ms", within(1, i32::MAX),
         "How long a partition keeps the sequence numbers of an inactive idempotent producer.";
+    fixed producer_id_expiration_check_interval_ms: i32 = 600_000,
+        "producer.id.expiration.check.interval.ms", within(1, i32::MAX),
+        "How often all partitions are checked for expired producers.";
     dynamic log_message_timestamp_type: TimestampType = TimestampType::CreateTime, "log.message.timestamp.type", any,
         "CreateTime keeps the producer's timestamps. LogAppendTime replaces them with the broker's \
          time of the append.";
@@ -669,9 +672,18 @@ settings! {
          replicas and grows as brokers join.";
     fixed offsets_retention_minutes: i32 = 10_080, "offsets.retention.minutes", within(1, i32::MAX),
         "How long committed offsets are kept after their group becomes empty.";
+    fixed offsets_retention_check_interval_ms: i64 = 600_000,
+        "offsets.retention.check.interval.ms", within(1, i64::MAX),
+        "How often groups are checked for expired offsets.";
     fixed transaction_max_timeout_ms: i32 = 900_000, "transaction.max.timeout.ms", within(1, i32::MAX),
         "Maximum transaction.timeout.ms that a producer may request.";
     fixed transactional_id_expiration_ms: i32 = 604_800_000, "transactional.id.expiration.ms", within(1, i32::MAX), "How long a transactional id is kept after its last transaction.";
+    fixed transactional_ids_per_partition_max: i32 = 1_000_000,
+        "ringlane.transaction.max.ids.per.partition", within(1, i32::MAX),
+        "Maximum number of transactional ids in one partition of __transaction_state.";
+    fixed transaction_partitions_max: i32 = 10_000,
+        "ringlane.transaction.max.partitions", within(1, i32::MAX),
+        "Maximum number of partitions in one transaction.";
     fixed transaction_partition_verification_enable: bool = true, "transaction.partition.verification.enable", any,
         "Verify with the coordinator that a partition is in a transaction before appending its \
          first batch. This prevents hanging transactions (KIP-890).";

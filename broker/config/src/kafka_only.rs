@@ -127,7 +127,6 @@ const ALL: &[KafkaOnly] = &[
     fixed("num.replica.alter.log.dirs.threads", Int, None),
     fixed("offsets.commit.timeout.ms", Int, Some("5000")),
     fixed("offsets.load.buffer.size", Int, Some("5242880")),
-    fixed("offsets.retention.check.interval.ms", Long, Some("600000")),
     fixed("offsets.topic.compression.codec", Int, Some("0")),
     fixed("producer.purgatory.purge.interval.requests", Int, Some("1000")),
     fixed("queued.max.requests", Int, Some("500")),

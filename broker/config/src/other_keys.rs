@@ -100,6 +100,5 @@ const NOT_BUILT_YET: &[&str] = &[
     "kafka.metrics.",
     "offsets.commit.",
     "offsets.load.",
-    "offsets.retention.check",
     "offsets.topic.",
 ];

@@ -242,3 +242,19 @@ groups:
         annotations:
           summary: "The mirror {{ $labels.mirror }} does not follow its source."
           description: "`ringlane mirror status` names the cause."
+
+      - alert: RinglaneMetricsIncomplete
+        expr: ringlane_rows_left_out > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} leaves {{ $value }} rows out of its metrics."
+          description: "Delete abandoned groups, or lower offsets.retention.minutes."
+
+      - alert: RinglaneLimitNear
+        expr: ringlane_limit_used / ringlane_limit_max >= 0.8
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is near {{ $labels.setting }}."
+          description: "Raise that setting. The broker's log says what happens at the limit."

@@ -29,7 +29,7 @@ pub(crate) fn group_config(config: &BrokerConfig) -> GroupConfig {
         groups_max: config.groups_per_partition_max as usize,
         offset_metadata_max_bytes: config.offset_metadata_max_bytes as usize,
         offsets_retention_ms: i64::from(config.offsets_retention_minutes) * 60_000,
-        ..GroupConfig::default()
+        offsets_retention_check_interval_ms: config.offsets_retention_check_interval_ms as u64,
     }
 }
 

@@ -265,6 +265,11 @@ impl<C: StateMachine> Coordinator<C> {
         Ok(result)
     }
 
+    /// Calls `sample`, which has no effects, unless the state is still loading.
+    pub(crate) fn sample<R>(&self, sample: impl FnOnce(&mut C) -> R) -> Option<R> {
+        self.core.borrow_mut().as_mut().map(sample)
+    }
+
     fn start_jobs(&self, jobs: Vec<Job<C>>) {
         for job in jobs {
             let (own, reactor) = (self.own.clone(), self.reactor.clone());

@@ -36,6 +36,8 @@ pub(crate) fn transaction_config(config: &BrokerConfig, image: &ClusterImage) ->
         max_timeout_ms: config.transaction_max_timeout_ms,
         id_expiration_ms: i64::from(config.transactional_id_expiration_ms),
         version: transaction_version(image),
+        ids_max: config.transactional_ids_per_partition_max as usize,
+        partitions_max: config.transaction_partitions_max as usize,
         ..TransactionConfig::default()
     }
 }

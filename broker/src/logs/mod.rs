@@ -2,8 +2,8 @@
 //!
 //! - Startup: `directories` locks `log.dirs`; `metadata_dir`, `links`, `misnamed` and `misplaced`
 //!   check what is in them; `recovery` replays the journals.
-//! - Maintenance: `retention`, `compaction`, `high_watermarks`, and `relocation` between disks,
-//!   which `requested_moves` resumes.
+//! - Maintenance: `retention`, `compaction`, `producer_expiry`, `high_watermarks`, and
+//!   `relocation` between disks, which `requested_moves` resumes.
 //! - Faults: `scrub` finds damage, `disks` reports and repairs it, `full_disk` logs lack of space.
 
 pub(crate) mod compaction;
@@ -17,6 +17,7 @@ mod links;
 pub(crate) mod metadata_dir;
 pub mod misnamed;
 mod misplaced;
+pub(crate) mod producer_expiry;
 pub(crate) mod recovery;
 pub(crate) mod relocation;
 pub(crate) mod requested_moves;

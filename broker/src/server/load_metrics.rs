@@ -12,12 +12,9 @@ use crate::shard::{Shard, load};
 /// Other tasks run after so many topics or clients.
 const SERIES_AT_ONCE: usize = 64;
 
-pub(super) async fn add_traffic(page: &mut Page, shard: &Rc<Shard>) {
+pub(super) async fn add_topics(page: &mut Page, shard: &Rc<Shard>) {
     load::update_totals(shard).await;
-    let (topics, clients) = {
-        let totals = shard.load.totals.borrow();
-        (totals.topics(), totals.clients())
-    };
+    let topics = shard.load.totals.borrow().topics();
     let image = shard.image.current();
     for (row, (id, traffic)) in (1usize..).zip(topics) {
         let name = id.map_or(Some(OTHER), |id| Some(image.topic_by_id(id)?.name.as_str()));
@@ -33,6 +30,11 @@ pub(super) async fn add_traffic(page: &mut Page, shard: &Rc<Shard>) {
             shard.reactor.yield_now().await;
         }
     }
+}
+
+/// Adds the totals that [`add_topics`] has updated.
+pub(super) async fn add_clients(page: &mut Page, shard: &Shard) {
+    let clients = shard.load.totals.borrow().clients();
     for (row, (key, traffic)) in (1usize..).zip(clients) {
         let labels = key.as_ref().map_or([OTHER; 2], |it| [it.principal.as_str(), &it.client_id]);
         page.add(Family::ClientRequests, &labels, traffic.requests);

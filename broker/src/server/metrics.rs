@@ -13,6 +13,7 @@ use ringlane_storage::journal::JournalStats;
 use ringlane_storage::{RoundStats, WriteOnceStats};
 use ringlane_wire::ApiKey;
 
+use super::group_metrics::{self, Bounds};
 use super::metrics_endpoint::{self, Body, Family, Page, Route};
 use super::probes::{self, Probes};
 use super::{load_metrics, share_metrics, tls_metrics, transaction_metrics};
@@ -20,7 +21,6 @@ use crate::balancing;
 use crate::client_metrics::Value;
 use crate::cluster::liveness::health;
 use crate::config::http;
-use crate::group::{Effects, GroupSummary};
 use crate::shard::metrics::Requests;
 use crate::shard::{Health, Shard};
 
@@ -74,7 +74,7 @@ struct Figures {
     faults: Vec<&'static str>,
     directories: Vec<(PathBuf, JournalStats, RoundStats, WriteOnceStats)>,
     partitions: Vec<PartitionFigures>,
-    groups: Vec<GroupFigures>,
+    scrub_ended_ms: Option<i64>,
     clients: Vec<ClientFigures>,
 }
 
@@ -85,13 +85,8 @@ struct PartitionFigures {
     end: i64,
     follower_lag: Option<i64>,
     bytes: u64,
+    producers: usize,
     directory: Option<PathBuf>,
-}
-
-struct GroupFigures {
-    summary: GroupSummary,
-    /// Topic, partition and the next offset to read.
-    offsets: Vec<(String, i32, i64)>,
 }
 
 /// What a client reports of itself.
@@ -131,6 +126,7 @@ fn figures(shard: &Rc<Shard>) -> std::future::Ready<Figures> {
         end: partition.high_watermark().0,
         follower_lag: partition.lag().map(|(_, records)| records),
         bytes: partition.log.size_bytes(),
+        producers: partition.log.producer_count(),
         directory: partition.log.directory().parent().map(Path::to_path_buf),
     };
     std::future::ready(Figures {
@@ -144,28 +140,9 @@ fn figures(shard: &Rc<Shard>) -> std::future::Ready<Figures> {
         faults: faults(shard),
         directories: directories.into_iter().flatten().map(directory).collect(),
         partitions: partitions.all().into_iter().map(partition).collect(),
-        groups: groups(shard),
+        scrub_ended_ms: shard.logs.scrub_ended_ms.get(),
         clients: clients(shard),
     })
-}
-
-/// Returns the groups that the shard coordinates, but for those that are still being read.
-fn groups(shard: &Shard) -> Vec<GroupFigures> {
-    let mut all = Vec::new();
-    for coordinator in shard.groups.all() {
-        let looked = coordinator.with(|groups, _| {
-            let listed = groups.summaries().into_iter().map(|group| {
-                let offsets = groups.all_committed(&group.group_id);
-                let offsets =
-                    offsets.map(|(topic, index, at)| (topic.to_owned(), index, at.offset));
-                let offsets = offsets.collect();
-                GroupFigures { summary: group, offsets }
-            });
-            (listed.collect::<Vec<_>>(), Effects::default())
-        });
-        all.extend(looked.unwrap_or_default());
-    }
-    all
 }
 
 /// Returns the page as of now.
@@ -181,22 +158,33 @@ async fn page(shard: Rc<Shard>) -> String {
     add_health(&mut page, &shard).await;
     load_metrics::add_memory(&mut page, &shard).await;
     add_faults(&mut page, &all);
-    page.add(Family::OfflineLogs, &[], all.iter().map(|shard| shard.offline_logs).sum::<usize>());
+    add_logs(&mut page, &all);
     add_directories(&mut page, &shard, &all);
     super::latency_metrics::add(&mut page, &shard).await;
-    add_group_counts(&mut page, &all);
+    let groups = group_metrics::add_totals(&mut page, &shard).await;
     tls_metrics::add(&mut page, &shard);
     super::remote_metrics::add(&mut page, &shard).await;
     let transactions = transaction_metrics::add_totals(&mut page, &shard).await;
     super::mirror_metrics::add(&mut page, &shard);
-    add_partitions(&mut page, &shard, &all).await;
-    transaction_metrics::add_partitions(&mut page, &shard, &transactions, ROWS_AT_ONCE).await;
     super::registry_metrics::add(&mut page, &shard).await;
     super::rest_metrics::add(&mut page, &shard).await;
-    share_metrics::add(&mut page, &shard, ROWS_AT_ONCE).await;
-    add_group_sizes(&mut page, &shard, &all).await;
+    super::limit_usage::add_metrics(&mut page, &shard).await;
+    let (live, idle) = groups.split_at(groups.partition_point(|it| it.summary.member_count > 0));
+    let (live_queues, idle_queues) = share_metrics::add_totals(&mut page, &shard, live).await;
+    // The page may fill up from here on, so the least useful rows come last.
+    load_metrics::add_topics(&mut page, &shard).await;
+    let bounds = add_partitions(&mut page, &shard, &all).await;
+    transaction_metrics::add_partitions(&mut page, &shard, &transactions, ROWS_AT_ONCE).await;
+    group_metrics::add_rows(&mut page, &shard, live, &bounds).await;
+    let mut left = share_metrics::add_rows(&mut page, &shard, &live_queues, 0).await.len();
+    load_metrics::add_clients(&mut page, &shard).await;
     add_clients(&mut page, &shard, &all).await;
-    load_metrics::add_traffic(&mut page, &shard).await;
+    // Neither kind of abandoned group may take all room from the other.
+    let half = page.room() / 2;
+    let rest = share_metrics::add_rows(&mut page, &shard, &idle_queues, half).await;
+    group_metrics::add_rows(&mut page, &shard, idle, &bounds).await;
+    left += share_metrics::add_rows(&mut page, &shard, rest, 0).await.len();
+    page.leave_out(left);
     page.finish()
 }
 
@@ -358,8 +346,8 @@ fn add_directories(page: &mut Page, shard: &Shard, all: &[Figures]) {
     }
 }
 
-async fn add_partitions(page: &mut Page, shard: &Shard, all: &[Figures]) {
-    let mut bounds = SortedMap::<(&str, i32), (i64, i64)>::new();
+async fn add_partitions<'a>(page: &mut Page, shard: &Shard, all: &'a [Figures]) -> Bounds<'a> {
+    let mut bounds = Bounds::new();
     for (row, partition) in all.iter().flat_map(|shard| &shard.partitions).enumerate() {
         let (topic, index) = (&*partition.topic, partition.index.to_string());
         page.add(Family::StartOffset, &[topic, &index], partition.start);
@@ -373,44 +361,15 @@ async fn add_partitions(page: &mut Page, shard: &Shard, all: &[Figures]) {
             shard.reactor.yield_now().await;
         }
     }
-    let groups = all.iter().flat_map(|shard| &shard.groups);
-    let offsets = groups.flat_map(|group| group.offsets.iter().map(move |offset| (group, offset)));
-    for (row, (group, (topic, index, offset))) in offsets.enumerate() {
-        let labels = [group.summary.group_id.as_str(), topic, &index.to_string()];
-        page.add(Family::GroupOffset, &labels, offset);
-        if let Some((start, end)) = bounds.get(&(topic.as_str(), *index)) {
-            page.add(Family::GroupLag, &labels, (end - offset.max(start)).max(0));
-        }
-        if row % ROWS_AT_ONCE == 0 {
-            shard.reactor.yield_now().await;
-        }
-    }
+    bounds
 }
 
-fn add_group_counts(page: &mut Page, all: &[Figures]) {
-    let mut states = SortedMap::<&str, SortedMap<&str, usize>>::new();
-    for GroupFigures { summary, .. } in all.iter().flat_map(|shard| &shard.groups) {
-        *states
-            .entry(summary.state)
-            .or_default()
-            .entry(summary.group_type.as_str())
-            .or_default() += 1;
-    }
-    for (state, types) in states {
-        page.add(Family::Groups, &[state], types.values().sum::<usize>());
-        for (group_type, count) in types {
-            page.add(Family::GroupsByType, &[group_type, state], count);
-        }
-    }
-}
-
-async fn add_group_sizes(page: &mut Page, shard: &Shard, all: &[Figures]) {
-    for (row, group) in all.iter().flat_map(|shard| &shard.groups).enumerate() {
-        let GroupSummary { group_id, group_type, member_count, .. } = &group.summary;
-        page.add(Family::GroupMembers, &[group_id.as_str(), group_type.as_str()], member_count);
-        if row % ROWS_AT_ONCE == 0 {
-            shard.reactor.yield_now().await;
-        }
+fn add_logs(page: &mut Page, all: &[Figures]) {
+    page.add(Family::OfflineLogs, &[], all.iter().map(|shard| shard.offline_logs).sum::<usize>());
+    let partitions = all.iter().flat_map(|shard| &shard.partitions);
+    page.add(Family::ProducerIds, &[], partitions.map(|it| it.producers).sum::<usize>());
+    if let Some(ended_ms) = all.iter().filter_map(|shard| shard.scrub_ended_ms).min() {
+        page.add(Family::ScrubEnded, &[], ended_ms / 1000);
     }
 }
 

@@ -12,8 +12,8 @@ use crate::connection::{limits, listener};
 use crate::logs::disks::missing::end_report_when_in_sync;
 use crate::logs::disks::{self, generations};
 use crate::logs::{
-    compaction, full_disk, high_watermarks, metadata_dir, relocation, requested_moves, retention,
-    scrub,
+    compaction, full_disk, high_watermarks, metadata_dir, producer_expiry, relocation,
+    requested_moves, retention, scrub,
 };
 use crate::markers::effects;
 use crate::shard::{CONTROLLER_SHARD, Shard};
@@ -85,6 +85,8 @@ tasks! {
     "transaction markers" Every  Client      Serving   AtExit        effects::run;
     "share cleanup"       Every  Background  Serving   AtExit        share::remove_deleted_topics;
     "retention"           Every  Background  Serving   AtExit        retention::run;
+    "producer expiry"     Every  Background  Serving   AtExit        producer_expiry::run;
+    "limit warnings"      Every  Background  Serving   AtExit        super::limit_usage::watch;
     "tiering"             Every  Replication Serving   AtExit        tiering::run;
     "log end reports"     Every  Replication Serving   AtExit        cluster::report_log_ends;
     "disk faults"         Every  Replication Serving   AtExit        disks::run;

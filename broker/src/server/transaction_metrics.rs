@@ -6,7 +6,6 @@ use std::sync::Arc;
 use super::metrics_endpoint::{Family, Page};
 use crate::partition::Partition;
 use crate::shard::Shard;
-use crate::transaction::Effects;
 
 /// Kafka's allowance beyond `transaction.max.timeout.ms` before a transaction counts as late.
 const LATE_AFTER_MS: i64 = 5 * 60 * 1000;
@@ -14,6 +13,7 @@ const LATE_AFTER_MS: i64 = 5 * 60 * 1000;
 /// What one shard reports.
 #[derive(Default)]
 pub(super) struct TransactionMetrics {
+    ids: usize,
     open: usize,
     age_max_ms: i64,
     late_partitions: usize,
@@ -26,6 +26,7 @@ pub(super) async fn add_totals(page: &mut Page, shard: &Rc<Shard>) -> Vec<Transa
     let job = |shard: &Rc<Shard>| std::future::ready(collect(shard));
     let all = shard.router.call_all(shard, job).await;
     page.add(Family::OpenTransactions, &[], all.iter().map(|one| one.open).sum::<usize>());
+    page.add(Family::TransactionalIds, &[], all.iter().map(|one| one.ids).sum::<usize>());
     let age_max_ms = all.iter().map(|one| one.age_max_ms).max().unwrap_or(0);
     page.add(Family::TransactionAge, &[], age_max_ms as f64 / 1e3);
     let late: usize = all.iter().map(|one| one.late_partitions).sum();
@@ -52,13 +53,12 @@ fn collect(shard: &Shard) -> TransactionMetrics {
     let mut metrics = TransactionMetrics::default();
     let now_ms = shard.reactor.wall_clock_ms();
     for coordinator in shard.transactions.coordinators.all() {
-        // A coordinator that is still loading is skipped.
-        let _ = coordinator.with(|state, _| {
+        coordinator.sample(|state| {
+            metrics.ids += state.id_count();
             for started_ms in state.open_since_ms() {
                 metrics.open += 1;
                 metrics.age_max_ms = metrics.age_max_ms.max(now_ms.saturating_sub(started_ms));
             }
-            ((), Effects::default())
         });
     }
     let late_ms = now_ms - i64::from(shard.config.transaction_max_timeout_ms) - LATE_AFTER_MS;
@@ -71,6 +71,5 @@ fn collect(shard: &Shard) -> TransactionMetrics {
 }
 
 fn has_idle_transaction(partition: &Partition, since_ms: i64) -> bool {
-    let producers = partition.log.producers();
-    producers.iter().any(|one| one.transaction_start.is_some() && one.last_timestamp.0 < since_ms)
+    partition.log.idlest_transaction().is_some_and(|timestamp| timestamp.0 < since_ms)
 }

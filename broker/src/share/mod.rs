@@ -5,6 +5,7 @@ pub(crate) mod acquire;
 mod cleanup;
 mod dead_letters;
 mod destination;
+mod idle;
 pub(crate) mod isolation;
 pub(crate) mod persister;
 pub(crate) mod priority;

@@ -12,7 +12,7 @@ use ringlane_share::state::{Operation, Response, State, UNRESOLVED};
 use ringlane_wire::ErrorCode;
 use tracing::warn;
 
-use super::{dead_letters, persister, retention};
+use super::{dead_letters, idle, persister, retention};
 use crate::cluster;
 use crate::config::OffsetReset;
 use crate::partition::Partition;
@@ -38,6 +38,7 @@ pub(crate) fn open(
     if let Some(queue) = shard.share.find(group, partition.key).filter(|it| !it.is_deposed()) {
         match queue.error.get() {
             None => {
+                queue.is_used.set(true);
                 queue.confirm_since(joined_at);
                 return Ok(queue);
             }
@@ -261,7 +262,7 @@ async fn initial_offset(
 /// Retries an operation until it succeeds, or returns the error with which to close the queue.
 async fn call(shard: &Rc<Shard>, queue: &ShareQueue, operation: Operation) -> Response {
     loop {
-        let error = match persister::call(shard, &queue.key, operation.clone()).await {
+        let error = match Box::pin(persister::call(shard, &queue.key, operation.clone())).await {
             Err(ErrorCode::FENCED_LEADER_EPOCH) => return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
             // The group has no state for this partition.
             Err(ErrorCode::INVALID_REQUEST) => return Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
@@ -280,14 +281,18 @@ async fn call(shard: &Rc<Shard>, queue: &ShareQueue, operation: Operation) -> Re
     }
 }
 
-/// Closes a queue that is obsolete, even if nobody uses it.
-async fn watch_state(shard: &Rc<Shard>, queue: &ShareQueue) {
+/// Closes a queue that is obsolete, or that nobody uses.
+async fn watch_state(shard: &Rc<Shard>, queue: &Rc<ShareQueue>) {
     while !queue.is_deposed() {
         let before = queue.writes.borrow().latest();
         shard.reactor.sleep(CHECK_INTERVAL).await;
         let is_idle = queue.update(shard, |_, _| queue.writes.borrow().latest() == before);
+        if !queue.is_used.take() && is_idle == Some(true) && idle::unload(shard, queue) {
+            return;
+        }
         if is_idle == Some(true)
-            && let Ok(summary) = persister::call(shard, &queue.key, Operation::Summarize).await
+            && let Ok(summary) =
+                Box::pin(persister::call(shard, &queue.key, Operation::Summarize)).await
             && queue.inspect(|machine| machine.is_described_by(&summary)) == Some(false)
         {
             // A summary may be outdated, so a write decides.

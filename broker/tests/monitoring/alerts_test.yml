@@ -465,3 +465,27 @@ tests:
               summary: "Replicas on 2 brokers lag behind the commits."
               description: >-
                 A restart must wait for them. `ringlane cluster status` names the brokers.
+
+  - interval: 1m
+    input_series:
+      - { series: 'ringlane_rows_left_out{instance="a"}', values: 7+0x20 }
+      - { series: 'ringlane_rows_left_out{instance="b"}', values: 0+0x20 }
+      - { series: 'ringlane_limit_used{instance="a",setting="group.max.size"}', values: 70+1x20 }
+      - { series: 'ringlane_limit_max{instance="a",setting="group.max.size"}', values: 100+0x20 }
+    alert_rule_test:
+      - { alertname: RinglaneMetricsIncomplete, eval_time: 14m }
+      - alertname: RinglaneMetricsIncomplete
+        eval_time: 19m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: a }
+            exp_annotations:
+              summary: "a leaves 7 rows out of its metrics."
+              description: "Delete abandoned groups, or lower offsets.retention.minutes."
+      - { alertname: RinglaneLimitNear, eval_time: 14m }
+      - alertname: RinglaneLimitNear
+        eval_time: 19m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: a, setting: group.max.size }
+            exp_annotations:
+              summary: "a is near group.max.size."
+              description: "Raise that setting. The broker's log says what happens at the limit."

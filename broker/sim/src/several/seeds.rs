@@ -160,6 +160,7 @@ fn draw_brokers(options: Options, count: i32, faults: &[Fault], rng: &mut Rng) -
     }
     if faults.contains(&Fault::Damage) {
         brokers.set("ringlane.scrub.interval.ms=5000");
+        brokers.set("producer.id.expiration.check.interval.ms=2000");
         // These fetches leave checksums to the client.
         brokers.set("ringlane.fetch.zero.copy.min.bytes=-1");
     }

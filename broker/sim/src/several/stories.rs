@@ -2,6 +2,7 @@
 //! few lines. Clients follow leaders, and repeat what was refused for now, as applications do.
 
 mod acls;
+mod ageing;
 mod audit_log;
 mod bad_disk;
 mod balancing;

@@ -309,7 +309,8 @@ fn connections_that_need_decompression_keep_off_a_busy_shard() {
 
 #[test]
 fn a_waiting_fetch_is_handed_a_small_batch_and_reads_a_large_one() {
-    serving(1, 8, &["log.segment.bytes=1048576"]).client(async |client| {
+    let large_files = ["log.segment.bytes=1048576", "ringlane.journal.file.bytes=1048576"];
+    serving(1, 8, &large_files).client(async |client| {
         let mut consumer = Consumer::new(&client, true);
         consumer.fetch(0).await;
         for (partition, bytes, reads) in [(3, 100, 0), (3, 100, 0), (4, 100_000, 1), (4, 100, 0)] {

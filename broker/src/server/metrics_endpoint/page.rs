@@ -7,8 +7,7 @@ use ringlane_reactor::{BUCKETS_US, Durations};
 
 use crate::shard::metrics::Metrics;
 
-/// The page is no longer. Rows for single partitions, groups and clients come last and are left out
-/// first.
+/// The page is no longer. Rows that are added later are left out.
 const PAGE_BYTES_MAX: usize = 16 << 20;
 
 /// How Prometheus takes the values of a family.
@@ -260,6 +259,19 @@ families! {
     ShareRangeLimit: Gauge, "share_at_range_limit", ["group", "topic", "partition"],
         "1 while ringlane.share.partition.max.waiting.ranges holds back new records.";
     ClientMetric: Gauge, "client_metric", ["client_id", "instance", "metric", "attributes"], "What clients report of themselves, where a subscription asks for it (KIP-714).";
+    ShareQueues: Gauge, "share_loaded_partitions", [],
+        "Share partitions that this broker has loaded as their leader. Idle ones are unloaded.";
+    ProducerIds: Gauge, "producer_ids", [],
+        "Idempotent producers that this broker remembers, summed over its replicas.";
+    TransactionalIds: Gauge, "transactional_ids", [],
+        "Transactional ids that this broker coordinates.";
+    CommittedOffsets: Gauge, "committed_offsets", [],
+        "Offsets of the groups that this broker coordinates.";
+    LimitUsed: Gauge, "limit_used", ["setting"],
+        "How much of a limit the fullest shard, partition, group or transaction uses.";
+    LimitMax: Gauge, "limit_max", ["setting"], "The value of that limit.";
+    ScrubEnded: Gauge, "scrub_pass_end_timestamp_seconds", [],
+        "When the scrubber last ended a whole pass, on the shard where that is longest ago. 0 before the first.";
     RowsLeftOut: Gauge, "rows_left_out", [], "Rows of partitions and groups that this page has no room for.";
 }
 
@@ -345,6 +357,16 @@ impl Page {
         }
         let _ = writeln!(text, " {value}");
         self.bytes += text.len() - before;
+    }
+
+    /// Returns how many more bytes fit.
+    pub(crate) fn room(&self) -> usize {
+        PAGE_BYTES_MAX.saturating_sub(self.bytes)
+    }
+
+    /// Counts rows that were not collected, because there is no room for them.
+    pub(crate) fn leave_out(&mut self, rows: usize) {
+        self.left_out += rows;
     }
 
     /// Returns the text.

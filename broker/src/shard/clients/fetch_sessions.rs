@@ -108,6 +108,11 @@ impl FetchSessions {
         }
     }
 
+    /// Returns the number of sessions that were used too recently to be evicted for their age.
+    pub(crate) fn count_in_use(&self, now: Instant) -> usize {
+        self.by_use.iter().filter(|(used_at, _)| *used_at + SAFE >= now).count()
+    }
+
     /// Takes up a fetch, which names topics by their ids or by their names. Returns how it uses a
     /// session, and the plan of all its partitions. For a full fetch that is made from `last_plan`.
     ///

@@ -26,6 +26,8 @@ pub(crate) struct ClientsState {
     /// The memory that requests and responses occupy.
     pub(crate) memory: Rc<Ledger>,
     pub(crate) fetch_sessions: RefCell<FetchSessions>,
+    /// The last sample of `server::limit_usage`, in the order of its table.
+    pub(crate) limit_usage: RefCell<Vec<usize>>,
     /// Bounds the plans that connections keep between fetches without a session.
     pub(crate) planned_partitions: SharedPool,
     pub(crate) quotas: ClientQuotas,
@@ -49,6 +51,7 @@ impl ClientsState {
         Self {
             connections: connections::Connections::new(config),
             memory: Ledger::new(own_bytes as usize, memory, shared_bytes, request_bytes_max),
+            limit_usage: RefCell::default(),
             fetch_sessions: RefCell::new(FetchSessions::new(reactor.shard(), shards, slots)),
             planned_partitions: SharedPool::default(),
             quotas: ClientQuotas::new(config),

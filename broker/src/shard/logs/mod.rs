@@ -6,7 +6,7 @@ pub(super) mod hangs;
 pub(super) mod high_watermarks;
 pub(super) mod relocations;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use ringlane_reactor::SharedPool;
@@ -29,6 +29,8 @@ pub(crate) struct LogsState {
     pub(crate) saved_high_watermarks: high_watermarks::SavedHighWatermarks,
     /// Log directories without space for new records.
     pub(crate) full_disks: Rc<FullDisks>,
+    /// When the scrubber's last whole pass ended. `None` without a scrubber.
+    pub(crate) scrub_ended_ms: Cell<Option<i64>>,
     /// Replicas that had disk faults.
     pub(crate) disks: disks::Disks,
     pub(crate) cleaner: Cleaner,
@@ -46,6 +48,7 @@ impl LogsState {
             handovers: Default::default(),
             saved_high_watermarks: Default::default(),
             full_disks: Rc::default(),
+            scrub_ended_ms: Cell::default(),
             disks: Default::default(),
             cleaner,
             buffer_memory,

@@ -5,6 +5,7 @@ mod holds;
 mod moves;
 mod queue;
 mod settings;
+mod unloaded;
 mod writes;
 
 use std::cell::RefCell;
@@ -25,6 +26,7 @@ pub(crate) use claims::Claim;
 pub(crate) use moves::{MovedQueue, pack_queues};
 pub(crate) use queue::ShareQueue;
 pub(crate) use settings::{ShareSettings, dead_letter_groups};
+pub(crate) use unloaded::Unloaded;
 
 type ByGroup = SortedMap<Arc<str>, Rc<ShareQueue>>;
 
@@ -50,6 +52,7 @@ pub(crate) struct ShareState {
     passing: RefCell<SortedMap<PartitionKey, Vec<MovedQueue>>>,
     departing: RefCell<SortedMap<PartitionKey, Vec<Rc<ShareQueue>>>>,
     queues: RefCell<SortedMap<PartitionKey, ByGroup>>,
+    pub(crate) unloaded: unloaded::UnloadedQueues,
     settings: settings::Cache,
 }
 
@@ -66,13 +69,10 @@ impl ShareState {
         self.queues.borrow().get(&key).into_iter().flat_map(SortedMap::values).cloned().collect()
     }
 
-    pub(crate) fn all(&self) -> Vec<Rc<ShareQueue>> {
-        self.queues.borrow().values().flat_map(SortedMap::values).cloned().collect()
-    }
-
     /// Adds a queue, and closes the one that it replaces.
     pub(crate) fn insert(&self, queue: Rc<ShareQueue>) {
         let key = queue.key.clone();
+        self.unloaded.remove(&key);
         let old =
             self.queues.borrow_mut().entry(key.partition).or_default().insert(key.group, queue);
         if let Some(old) = old {
@@ -107,6 +107,7 @@ impl ShareState {
             stale.iter().for_each(|queue| queue.close(ErrorCode::NOT_LEADER_OR_FOLLOWER));
             return;
         }
+        self.unloaded.remove_partition(key);
         let unopened = self.arrived.borrow_mut().remove(&key);
         self.passing.borrow_mut().extend(unopened.map(|(_, all)| (key, all)));
         if self.queues.borrow_mut().remove(&key).is_some() {
@@ -117,6 +118,7 @@ impl ShareState {
     /// Ends the queues and the coordinator of a partition that this shard no longer leads.
     pub(crate) fn resign(&self, key: PartitionKey) {
         self.coordinators.resign(key);
+        self.unloaded.remove_partition(key);
         self.holds.borrow_mut().remove(&key);
         self.arrived.borrow_mut().remove(&key);
         let groups = self.queues.borrow_mut().remove(&key).unwrap_or_default();

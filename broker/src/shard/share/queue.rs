@@ -32,6 +32,8 @@ pub(crate) struct ShareQueue {
     pub(crate) leader_epoch: Cell<LeaderEpoch>,
     opened_in: LeaderEpoch,
     pub(crate) opened_at: Instant,
+    /// Whether anything has asked for it since its task last looked.
+    pub(crate) is_used: Cell<bool>,
     /// `None` until the state is loaded, and once the queue is closed.
     pub(crate) machine: RefCell<Option<SharePartition>>,
     /// Why it was closed. FENCED_STATE_EPOCH means that a new queue can take over.
@@ -79,6 +81,7 @@ impl ShareQueue {
             opened_in: partition.leader_epoch(),
             partition,
             opened_at: now,
+            is_used: Cell::new(true),
             machine: RefCell::default(),
             error: Cell::default(),
             writes: RefCell::default(),

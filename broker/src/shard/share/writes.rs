@@ -55,7 +55,7 @@ impl Writes {
         (self.finished, self.confirmed_at, self.is_stalled) = (self.begun, self.begun_at, false);
     }
 
-    pub(super) fn has_finished(&self, ticket: Ticket) -> bool {
+    pub(crate) fn has_finished(&self, ticket: Ticket) -> bool {
         self.finished >= ticket
     }
 

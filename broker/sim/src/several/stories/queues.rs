@@ -102,3 +102,21 @@ async fn reset(client: &Client, offset: i64) -> Result<(), ringlane_client::Erro
     let to = [GroupOffset { topic: TOPIC.into(), partition: 0, offset }];
     groups::set_offsets(client, GROUP, GroupType::Share, &to).await
 }
+
+#[test]
+fn an_idle_queue_is_unloaded_but_keeps_its_lag_and_its_state() {
+    let mut brokers = start(&[], &["ringlane.metrics.listener=0.0.0.0:9404"]);
+    let after_a_rest = |brokers: &mut Brokers| {
+        brokers.simulation.run_for(SECOND * 65);
+        run(brokers, async |client| produce(client, (TOPIC, 0), &["c", "d"]).await);
+        let names = ["ringlane_share_loaded_partitions", "ringlane_share_lag_records"];
+        names.map(|name| super::sum_of_metric(brokers, name))
+    };
+    run(&mut brokers, async |client| produce(client, (TOPIC, 0), &["a", "b"]).await);
+    assert_eq!(run(&mut brokers, drain), ["a/1", "b/1"]);
+    assert_eq!(after_a_rest(&mut brokers), [0, 2]);
+    assert_eq!(run(&mut brokers, drain), ["c/1", "d/1"]);
+    assert_eq!(after_a_rest(&mut brokers), [0, 2]);
+    run(&mut brokers, async |client| reset(client, 5).await.unwrap());
+    assert_eq!(after_a_rest(&mut brokers), [0, 0], "an outdated lag is not reported");
+}

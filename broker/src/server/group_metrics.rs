@@ -29,8 +29,11 @@ pub(super) struct RankedGroup {
 
 /// Adds the broker's totals. Returns the groups with members, and then the others by their last
 /// commit: consumers that assign partitions themselves are no members.
-pub(super) async fn add_totals(page: &mut Page, shard: &Rc<Shard>) -> Vec<RankedGroup> {
-    let all = shard.router.call_all(shard, |shard: &Rc<Shard>| list(shard.clone())).await;
+pub(super) async fn add_totals(
+    page: &mut Page,
+    shard: &Shard,
+    all: Vec<Vec<RankedGroup>>,
+) -> Vec<RankedGroup> {
     let is_long = all.iter().map(Vec::len).sum::<usize>() > SORTED_INLINE_MAX;
     let rank = move || {
         let mut all = Vec::from_iter(all.into_iter().flatten());
@@ -53,7 +56,8 @@ pub(super) async fn add_totals(page: &mut Page, shard: &Rc<Shard>) -> Vec<Ranked
     all
 }
 
-async fn list(shard: Rc<Shard>) -> Vec<RankedGroup> {
+/// Returns the groups that the shard coordinates, except those that are still loading.
+pub(super) async fn list(shard: &Shard) -> Vec<RankedGroup> {
     let next = |groups: &Groups, after: Option<&RankedGroup>| {
         let summary = groups.summary_after(after.map(|it| it.summary.group_id.as_str()))?;
         let times = groups.all_committed(&summary.group_id).map(|it| it.2.commit_timestamp_ms);

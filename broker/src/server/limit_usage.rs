@@ -1,7 +1,6 @@
 //! Watches the limits on what clients can create. Most of Kafka's errors carry no message, so the
 //! log and the metrics name the setting.
 
-use std::future::ready;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -151,10 +150,8 @@ pub(super) async fn watch(shard: Rc<Shard>) {
     }
 }
 
-/// Adds the last samples of the fullest shards.
-pub(super) async fn add_metrics(page: &mut Page, shard: &Rc<Shard>) {
-    let sample = |shard: &Rc<Shard>| ready(shard.clients.limit_usage.borrow().clone());
-    let all = shard.router.call_all(shard, sample).await;
+/// Adds the highest of the shards' last samples.
+pub(super) fn add_metrics(page: &mut Page, shard: &Shard, all: &[&[usize]]) {
     for (index, limit) in LIMITS.iter().enumerate() {
         let used = all.iter().filter_map(|usage| usage.get(index)).max();
         page.add(Family::LimitUsed, &[limit.setting], used.unwrap_or(&0));

@@ -76,6 +76,7 @@ struct Figures {
     partitions: Vec<PartitionFigures>,
     scrub_ended_ms: Option<i64>,
     clients: Vec<ClientFigures>,
+    limit_usage: Vec<usize>,
 }
 
 struct PartitionFigures {
@@ -106,7 +107,7 @@ fn clients(shard: &Shard) -> Vec<ClientFigures> {
     all.collect()
 }
 
-fn figures(shard: &Rc<Shard>) -> std::future::Ready<Figures> {
+fn figures(shard: &Shard) -> Figures {
     let partitions = &shard.partitions;
     // A process that is only a controller has no logs.
     let directories = shard.config.is_broker().then(|| partitions.directories());
@@ -129,7 +130,7 @@ fn figures(shard: &Rc<Shard>) -> std::future::Ready<Figures> {
         producers: partition.log.producer_count(),
         directory: partition.log.directory().parent().map(Path::to_path_buf),
     };
-    std::future::ready(Figures {
+    Figures {
         counters: shard.metrics.values(),
         by_api: shard.metrics.by_api(),
         connections: shard.metrics.connections(),
@@ -142,12 +143,18 @@ fn figures(shard: &Rc<Shard>) -> std::future::Ready<Figures> {
         partitions: partitions.all().into_iter().map(partition).collect(),
         scrub_ended_ms: shard.logs.scrub_ended_ms.get(),
         clients: clients(shard),
-    })
+        limit_usage: shard.clients.limit_usage.borrow().clone(),
+    }
 }
 
 /// Returns the page as of now.
 async fn page(shard: Rc<Shard>) -> String {
-    let all = shard.router.call_all(&shard, figures).await;
+    let collect = |shard: &Rc<Shard>| {
+        let shard = shard.clone();
+        async move { (group_metrics::list(&shard).await, figures(&shard)) }
+    };
+    let collected = shard.router.call_all(&shard, collect).await;
+    let (groups, all): (Vec<_>, Vec<_>) = collected.into_iter().unzip();
     let mut counters = SortedMap::<&str, u64>::new();
     for (name, value) in all.iter().flat_map(|shard| &shard.counters) {
         *counters.entry(name).or_default() += value;
@@ -161,14 +168,15 @@ async fn page(shard: Rc<Shard>) -> String {
     add_logs(&mut page, &all);
     add_directories(&mut page, &shard, &all);
     super::latency_metrics::add(&mut page, &shard).await;
-    let groups = group_metrics::add_totals(&mut page, &shard).await;
+    let groups = group_metrics::add_totals(&mut page, &shard, groups).await;
     tls_metrics::add(&mut page, &shard);
     super::remote_metrics::add(&mut page, &shard).await;
     let transactions = transaction_metrics::add_totals(&mut page, &shard).await;
     super::mirror_metrics::add(&mut page, &shard);
     super::registry_metrics::add(&mut page, &shard).await;
     super::rest_metrics::add(&mut page, &shard).await;
-    super::limit_usage::add_metrics(&mut page, &shard).await;
+    let usage = Vec::from_iter(all.iter().map(|shard| &shard.limit_usage[..]));
+    super::limit_usage::add_metrics(&mut page, &shard, &usage);
     let (live, idle) = groups.split_at(groups.partition_point(|it| it.summary.member_count > 0));
     let (live_queues, idle_queues) = share_metrics::add_totals(&mut page, &shard, live).await;
     // The page may fill up from here on, so the least useful rows come last.

@@ -361,8 +361,8 @@ impl State {
                 "faulty_leader": with(Problem::FaultyLeader),
                 "below_min_isr": ([Problem::BelowMinIsr, Problem::BelowMajority].map(with).concat()),
                 "out_of_sync": with(Problem::OutOfSync),
-                "in_too_few_racks": racks::json(&crowded),
             },
+            "in_too_few_racks": racks::json(&crowded),
             "moving": moving.collect::<Vec<_>>(),
         })
     }
@@ -617,7 +617,7 @@ mod tests {
         state.cluster.brokers = [(1, "a"), (2, "a"), (3, "b")].map(broker).to_vec();
         let named =
             json!([{ "topic": "t", "partition": 1, "replicas": [1, 2], "racks": ["a", "a"] }]);
-        assert_eq!(state.json()["partitions"]["in_too_few_racks"], named);
+        assert_eq!(state.json()["in_too_few_racks"], named);
         assert!(state.text(false).contains("1,2       a,a\n") && state.faults().is_empty());
     }
 

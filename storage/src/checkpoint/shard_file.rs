@@ -16,7 +16,8 @@
 //! Version 8 has a base (`base.rs`), a file of version 4. Between the version and the shard:
 //!
 //! ```text
-//! id of the base u64 · its logs u32 · a bit for each whose record counts · version of the rest i16
+//! id of the base u64 · its logs u32 · a bit for each whose record counts
+//! · version of the rest i16
 //! ```
 
 use std::collections::BTreeMap;

@@ -11,7 +11,7 @@
 //! producer id i64 · last sequence i32 · last offset i64 · offset delta i32 · timestamp i64
 //! ```
 //!
-//! In a checkpoint, a producer has two entries if its timestamp does not tell when it last appended.
+//! In a checkpoint, a producer has two entries if its timestamp is not that of its last append.
 //! The first has that time as its timestamp. Earlier releases keep only the second, so a rollback
 //! needs no migration. The first producer always has two, which tells this format from theirs.
 

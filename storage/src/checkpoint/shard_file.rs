@@ -1,6 +1,6 @@
 //! The checkpoint file of a shard, `journal/shard-<n>.checkpoint`. It says what is on disk of each
 //! log, and from which group on the journal counts. One file for all logs, replaced whole: a round
-//! of checkpoints costs two syncs, whatever the number of logs.
+//! of checkpoints costs two syncs, whatever the number of logs. Quiet logs may be in its base.
 //!
 //! ```text
 //! magic u32 · CRC-32C u32 of all behind it · version i16 · shard u16 · journal id u64 · first group u64

@@ -8,10 +8,12 @@ import chart
 import harness
 import image
 import packages
+import release
 import sandbox
 import tools
 
 PARTS = {"packages": packages.checks, "image": image.checks, "tools": tools.checks, "chart": chart.checks}
+PARTS |= {"release": release.checks, "glibc": release.glibc_checks}
 
 sandbox.set_up()
 for part in sys.argv[1:]:

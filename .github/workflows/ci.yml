@@ -1,0 +1,50 @@
+# Gives .ci/run what its first lines ask for, and calls it.
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ci-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  run:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    container:
+      # Debian 12. The compiler is pinned, because a newer clippy has new warnings.
+      image: rust:1.95-bookworm
+      # The tests need io_uring, mounts and new loop devices, and leave orphans to be reaped.
+      options: --privileged --init
+      volumes:
+        - /dev:/dev
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          cache: false
+      - uses: actions/setup-node@v6
+        with:
+          node-version: "20"
+      - uses: mamba-org/setup-micromamba@v3
+        with:
+          init-shell: none
+      - name: Install the other tools
+        run: |
+          git config --global --add safe.directory "$GITHUB_WORKSPACE"
+          rustup component add clippy rustfmt
+          apt-get update -qq
+          apt-get install -y -qq --no-install-recommends \
+            openjdk-17-jdk-headless maven python3-dev python3-venv
+        env:
+          DEBIAN_FRONTEND: noninteractive
+      - run: .ci/run

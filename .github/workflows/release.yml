@@ -1,0 +1,64 @@
+# Builds the downloads of a tag on both architectures, and attaches them to its release.
+name: Release
+
+on:
+  push:
+    tags: ["v[0-9]*"]
+
+permissions:
+  contents: read
+
+jobs:
+  build:
+    strategy:
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 180
+    container:
+      # Debian 12, which also gives Ringlane's image its libraries and tools.
+      image: rust:1.95-bookworm
+      # buildah mounts file systems.
+      options: --privileged
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v3
+        with:
+          init-shell: none
+      # The upgrade brings security fixes into the image. Git gives `--version` its commit.
+      - name: Install the other tools
+        run: |
+          git config --global --add safe.directory "$GITHUB_WORKSPACE"
+          apt-get update -qq
+          apt-get upgrade -y -qq
+          apt-get install -y -qq --no-install-recommends buildah busybox curl dpkg-dev
+        env:
+          DEBIAN_FRONTEND: noninteractive
+      - run: broker/packaging/release --out target/packages "$GITHUB_REF_NAME"
+      - uses: actions/upload-artifact@v7
+        with:
+          name: ${{ matrix.runner }}
+          path: target/packages
+          if-no-files-found: error
+
+  # The only job that may write, and it runs no code of a dependency.
+  publish:
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v8
+        with:
+          path: target/packages
+          merge-multiple: true
+      - run: broker/packaging/publish "$GITHUB_REF_NAME" target/packages
+        env:
+          GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_batch::PartitionIndex;
-use ringlane_reactor::ShardId;
+use ringlane_reactor::{LocalFuture, ShardId, race};
 use ringlane_wire::ErrorCode;
 
 use crate::cluster::leadership::is_latest_leader;
@@ -19,6 +19,13 @@ use crate::shard::Shard;
 const LEADERSHIP_WAIT: Duration = Duration::from_secs(3);
 const LEADERSHIP_BACKOFF: Duration = Duration::from_millis(100);
 
+/// How long a request waits for a coordinator whose log is being created or read. After an error
+/// instead, librdkafka would wait for 3 s.
+const COORDINATOR_WAIT: Duration = Duration::from_secs(3);
+
+/// How long a request waits for an internal topic that another broker may just have created.
+const TOPIC_WAIT: Duration = Duration::from_millis(500);
+
 /// Returns a shard's coordinators of one kind.
 pub(super) type Of<C> = fn(&Shard) -> &Coordinators<C>;
 
@@ -27,7 +34,52 @@ pub(super) async fn ensure_topic(shard: &Rc<Shard>, topic: &str) {
     if shard.image.current().topic(topic).is_none() {
         // An error may only mean that another request created the topic first.
         let _ = topic_creation::create_with_defaults(shard, &[topic.to_owned()]).await;
+    } else if shard.image.settled().topic(topic).is_none() {
+        // Another request is creating it, and other shards may not know it yet.
+        let is_pending = || shard.image.settled().topic(topic).is_none();
+        wait_for_images(shard, COORDINATOR_WAIT, &is_pending).await;
     }
+}
+
+/// Awaits `event` for at most `limit`. Once that was in vain, the shard waits no more until its
+/// next image: a request may name thousands of groups.
+async fn wait(shard: &Shard, limit: Duration, event: LocalFuture<'_, ()>) {
+    let version = || Some(shard.image.current().version());
+    if shard.image.waited_in_vain_at.get() != version()
+        && shard.reactor.timeout(limit, event).await.is_err()
+    {
+        shard.image.waited_in_vain_at.set(version());
+    }
+}
+
+/// Waits while `is_pending`, which depends on the shard's newest image and on its logs.
+fn wait_for_images<'a>(
+    shard: &'a Shard,
+    limit: Duration,
+    is_pending: &'a dyn Fn() -> bool,
+) -> LocalFuture<'a, ()> {
+    let event = async move {
+        while is_pending() {
+            race(shard.image.changed(), shard.image.moved()).await;
+        }
+    };
+    Box::pin(wait(shard, limit, Box::pin(event)))
+}
+
+/// Returns the coordinator that the image of `version` places on this shard, when it has loaded its
+/// state or the wait has ended.
+async fn wait_for_coordinator<C: StateMachine>(
+    shard: &Shard,
+    of: Of<C>,
+    index: PartitionIndex,
+    version: u64,
+) -> Option<Rc<Coordinator<C>>> {
+    let is_pending =
+        || shard.image.settled().version() < version && of(shard).find(index).is_none();
+    wait_for_images(shard, COORDINATOR_WAIT, &is_pending).await;
+    let coordinator = of(shard).find(index)?;
+    wait(shard, COORDINATOR_WAIT, Box::pin(coordinator.loading_ended())).await;
+    Some(coordinator)
 }
 
 /// Asks the coordinator of `key` something that it may answer later; `kept` stays on this shard
@@ -102,7 +154,7 @@ fn locate<C: StateMachine>(
 /// Runs `job` on the shard that coordinates `key`; `kept` stays on this one until it has ended.
 ///
 /// # Errors
-/// When that is not here, or not yet.
+/// When that is not here, or not yet after a wait.
 pub(super) async fn call<C: StateMachine, T, F>(
     shard: &Rc<Shard>,
     of: Of<C>,
@@ -114,14 +166,26 @@ where
     T: Send + 'static,
     F: Future<Output = Result<T, ErrorCode>> + 'static,
 {
+    let lacks_topic = || shard.image.borrow().topic(C::TOPIC).is_none();
+    if lacks_topic() && shard.image.current().brokers().len() > 1 {
+        wait_for_images(shard, TOPIC_WAIT, &lacks_topic).await;
+    }
     let (owner, index) = locate::<C>(shard, key)?;
+    let version = shard.image.borrow().version();
     let job = move |shard: &Rc<Shard>| {
-        let found = of(shard).find(index).map(|coordinator| job(shard, coordinator));
+        let begun = match of(shard).find(index).filter(|found| !found.is_loading()) {
+            Some(coordinator) => Ok(job(shard, coordinator)),
+            None => Err((shard.clone(), job)),
+        };
         async move {
-            match found {
-                Some(future) => future.await,
-                None => Err(ErrorCode::NOT_COORDINATOR),
-            }
+            let future = match begun {
+                Ok(future) => future,
+                Err((shard, job)) => {
+                    let found = Box::pin(wait_for_coordinator(&shard, of, index, version)).await;
+                    job(&shard, found.ok_or(ErrorCode::NOT_COORDINATOR)?)
+                }
+            };
+            future.await
         }
     };
     shard.router.submit_keeping(shard, owner, job, kept).await.await

@@ -240,6 +240,18 @@ impl<C: StateMachine> Coordinator<C> {
         self.core.borrow().is_some()
     }
 
+    /// Returns whether the records are being read for the first time.
+    pub(crate) fn is_loading(&self) -> bool {
+        !self.is_loaded() && self.absent.get() == ErrorCode::COORDINATOR_LOAD_IN_PROGRESS
+    }
+
+    /// Waits until that has succeeded or failed, or the coordinator has resigned.
+    pub(crate) async fn loading_ended(&self) {
+        while self.is_loading() {
+            self.changed.notified().await;
+        }
+    }
+
     /// Both clocks.
     pub(crate) fn now(&self) -> Now {
         Now { instant: self.reactor.now(), wall_clock_ms: self.reactor.wall_clock_ms() }
@@ -329,6 +341,7 @@ impl<C: StateMachine> Coordinator<C> {
 
     fn unload(&self) {
         self.absent.set(ErrorCode::NOT_COORDINATOR);
+        self.changed.notify_all();
         if let Some(core) = self.core.borrow_mut().take() {
             self.answer(core.resign(self.now()));
         }
@@ -341,6 +354,7 @@ impl<C: StateMachine> Coordinator<C> {
         let (mut reported, mut backoff) = (None, Backoff::new(LOAD_AGAIN_MIN, LOAD_AGAIN_MAX));
         while let Err(problem) = self.load().await {
             self.absent.set(ErrorCode::NOT_COORDINATOR);
+            self.changed.notify_all();
             if reported.as_ref() != Some(&problem) {
                 error!(
                     partition = self.log.index().0,

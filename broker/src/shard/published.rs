@@ -19,6 +19,8 @@ pub(crate) struct Published {
     logs_everywhere: Cell<u64>,
     /// A shard has deleted a log that is to be created again.
     wants_creation: Cell<bool>,
+    /// The version at which a request last waited in vain for a coordinator.
+    pub(crate) waited_in_vain_at: Cell<Option<u64>>,
     moved: Notify,
     /// Rings when this shard has another image.
     changed: Notify,
@@ -57,6 +59,7 @@ impl Published {
     pub(crate) fn settle(&self, image: Arc<ClusterImage>) {
         assert!(image.version() >= self.settled.borrow().version(), "images come in order");
         *self.settled.borrow_mut() = image;
+        self.moved.notify_all();
     }
 
     /// Returns, on the controller's shard, the version whose roles every shard has.
@@ -92,7 +95,7 @@ impl Published {
         self.wants_creation.take()
     }
 
-    /// Rings when every shard has come further.
+    /// Rings when this shard has settled an image, and when every shard has come further.
     pub(crate) fn moved(&self) -> Notified {
         self.moved.notified()
     }

@@ -7,6 +7,7 @@
 
 mod acknowledged;
 mod compatibility;
+mod dev;
 mod start;
 mod stored;
 #[expect(dead_code, reason = "the suites of full.rs use the rest")]

@@ -187,7 +187,7 @@ impl Journal {
         config.check();
         assert!(next_sequence > 0, "groups are numbered from 1 at least");
         let (disk, identity) = (reactor.disk(), (journal_id, shard));
-        let files = JournalFiles::open(&disk, dir, identity, &config, io.grows_journal).await?;
+        let files = JournalFiles::open(&disk, dir, identity, &config, io).await?;
         let open =
             OpenGroup::new(reactor, config.group_bytes(), (journal_id, shard), next_sequence);
         let journal = Self(Rc::new(JournalShared {

@@ -9,7 +9,7 @@ use crate::{assert_none, ratchet, tree};
 /// added.
 const RATCHET: &[(&str, usize)] = &[
     ("bench-harness", 208),
-    ("broker", 96),
+    ("broker", 95),
     ("broker/admin", 9),
     ("broker/balancer", 1),
     ("broker/cli", 30),

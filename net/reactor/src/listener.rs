@@ -101,6 +101,16 @@ impl AddressReservation {
         Ok(())
     }
 
+    /// Lets another process of this user, such as a child, reserve these addresses too. While this
+    /// reservation lasts, nobody gets its port by asking for a free one.
+    ///
+    /// # Errors
+    /// As setsockopt(2).
+    pub fn share(&self) -> io::Result<()> {
+        let others = self.others.iter().map(|(_, socket)| socket);
+        self.socket.iter().chain(others).try_for_each(ReservedSocket::share)
+    }
+
     /// Returns [`Self::address`], and then those of [`Self::extend_to`].
     pub fn addresses(&self) -> impl Iterator<Item = SocketAddr> {
         std::iter::once(self.address).chain(self.others.iter().map(|(address, _)| *address))

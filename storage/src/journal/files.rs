@@ -14,6 +14,7 @@ use super::format::{BLOCK_BYTES, GROUP_HEADER_BYTES, GroupHeader, Place};
 use super::late_writes::lock_for_writing;
 use super::names::{file_path, journals};
 use super::scan::Extent;
+use crate::config::IoConfig;
 use crate::error::{StorageError, is_storage_full};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -64,6 +65,7 @@ pub(super) struct JournalFiles {
     /// How many files exist. The last may not be in use yet.
     created: u32,
     growth: Growth,
+    is_sparse: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -76,14 +78,15 @@ enum Growth {
 
 impl JournalFiles {
     /// Opens the files, and removes those that are too many. Creates the missing ones, or only the
-    /// first if the journal `grows`.
+    /// first if the journal grows.
     pub(super) async fn open(
         disk: &Disk,
         dir: &Path,
         (journal_id, shard): (u64, u16),
         config: &JournalConfig,
-        grows: bool,
+        io: IoConfig,
     ) -> Result<Self, StorageError> {
+        let (grows, is_sparse) = (io.grows_journal, io.keeps_journal_sparse);
         disk.create_dir_all(dir).await.map_err(StorageError::io("create", dir))?;
         let mut files = Vec::new();
         for number in 0..config.files {
@@ -92,7 +95,7 @@ impl JournalFiles {
             if grows && number > 0 && disk.metadata(&path).await.is_err() {
                 break;
             }
-            match open_file(disk, dir, (shard, number), config.file_bytes).await {
+            match open_file(disk, dir, (shard, number), config.file_bytes, is_sparse).await {
                 Ok(file) => files.push(file),
                 Err(StorageError::Io { source, path, .. })
                     if is_storage_full(&source) && number > 0 =>
@@ -135,6 +138,7 @@ impl JournalFiles {
             newest: None,
             overwrites_newest: false,
             growth: Growth::Possible,
+            is_sparse,
         })
     }
 
@@ -184,6 +188,10 @@ impl JournalFiles {
 
     pub(super) fn is_growing(&self) -> bool {
         self.growth == Growth::Running
+    }
+
+    pub(super) fn is_sparse(&self) -> bool {
+        self.is_sparse
     }
 
     /// Closes the files.
@@ -346,18 +354,20 @@ pub(super) async fn create_file(
     dir: &Path,
     file: (u16, u32),
     file_bytes: u64,
+    is_sparse: bool,
 ) -> Result<JournalFile, StorageError> {
-    let file = open_file(disk, dir, file, file_bytes).await?;
+    let file = open_file(disk, dir, file, file_bytes, is_sparse).await?;
     disk.sync_dir(dir).await.map_err(StorageError::io("sync", dir))?;
     Ok(file)
 }
 
-/// A file of the right length, its blocks reserved.
+/// A file of the right length, its blocks reserved unless it `is_sparse`.
 async fn open_file(
     disk: &Disk,
     dir: &Path,
     (shard, number): (u16, u32),
     file_bytes: u64,
+    is_sparse: bool,
 ) -> Result<JournalFile, StorageError> {
     let path = file_path(dir, shard, number);
     let open = async |options| {
@@ -385,7 +395,8 @@ async fn open_file(
     }
     if len < file_bytes {
         let tried = "reserve the space of the journal file";
-        if let Err(error) = file.allocate(file_bytes).await {
+        let reserved_from = if is_sparse { file_bytes } else { 0 };
+        if let Err(error) = file.allocate_from(reserved_from, file_bytes).await {
             if len == 0 {
                 drop(file);
                 remove(disk, &path).await?;
@@ -395,6 +406,11 @@ async fn open_file(
         file.sync_data().await.map_err(StorageError::io("sync", &path))?;
     }
     lock_for_writing(&file).map_err(StorageError::io("lock", &path))?;
+    if is_sparse {
+        // It counts as written, so that it gets no zeros.
+        let written_once = file_bytes;
+        return Ok(JournalFile { number, file, status: Status::Free, written_once, zeros: None });
+    }
     // A crash may leave any length.
     let written = file.written_len().map_err(StorageError::io("look for the holes of", &path))?;
     let written_once = (written - written % BLOCK_BYTES as u64).min(file_bytes);

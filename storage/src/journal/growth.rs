@@ -58,7 +58,9 @@ pub(crate) async fn grow(
         let mut file = None;
         if has_space(bytes) {
             let disk = shared.reactor.disk();
-            let created = create_file(&disk, &shared.dir, (shared.shard, number), bytes).await;
+            let (name, is_sparse) =
+                ((shared.shard, number), shared.state.borrow().files.is_sparse());
+            let created = create_file(&disk, &shared.dir, name, bytes, is_sparse).await;
             file = created
                 .inspect_err(|error| tracing::warn!("the journal stays smaller: {error}"))
                 .ok();

@@ -7,12 +7,15 @@ use std::time::Duration;
 
 use ringlane::config::FROM_ENV;
 use ringlane_cli::failure::Failure;
-use ringlane_cli::output::{print, tell};
+use ringlane_cli::output::tell;
 use ringlane_reactor::{ChildEvent, Children, termination_requested};
 
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
+use super::parent::Parent;
+
+/// How soon a signal or the parent's end is noticed. A broker's lines are taken at once.
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
 const RESTART_DELAY: Duration = Duration::from_secs(10);
-const READY: &str = "ringlane ready on ";
+pub(super) const READY: &str = "ringlane ready on ";
 
 /// A broker of the cluster.
 pub(super) struct Node {
@@ -20,13 +23,23 @@ pub(super) struct Node {
     settings: Vec<String>,
     /// On the clock of [`Children::elapsed`]. `None` while it runs.
     start_at: Option<Duration>,
-    was_ready: bool,
+    process_id: u32,
+    /// The address in its first ready line.
+    reported: Option<SocketAddr>,
 }
 
 impl Node {
     pub(super) fn new(address: SocketAddr, settings: Vec<String>) -> Self {
-        Self { address, settings, start_at: Some(Duration::ZERO), was_ready: false }
+        Self { address, settings, start_at: Some(Duration::ZERO), process_id: 0, reported: None }
     }
+}
+
+/// Why [`Supervisor::run`] has returned.
+pub(super) enum Outcome {
+    /// All brokers have become ready for the first time, and have reported these addresses.
+    Ready(Vec<SocketAddr>),
+    /// A signal has arrived, or the parent has ended.
+    Ended,
 }
 
 /// Dropping it kills the brokers.
@@ -35,22 +48,36 @@ pub(super) struct Supervisor {
     children: Children,
     /// The index in `nodes` of each child.
     node_of_child: Vec<usize>,
+    /// The process with which the cluster ends.
+    parent: Option<Parent>,
     is_verbose: bool,
 }
 
 impl Supervisor {
-    pub(super) fn new(nodes: Vec<Node>, is_verbose: bool) -> Self {
-        Self { nodes, children: Children::default(), node_of_child: Vec::new(), is_verbose }
+    pub(super) fn new(nodes: Vec<Node>, parent: Option<Parent>, is_verbose: bool) -> Self {
+        Self { nodes, children: Children::default(), node_of_child: Vec::new(), parent, is_verbose }
     }
 
-    /// Runs until a signal arrives or a broker fails.
-    pub(super) fn run(&mut self) -> Result<(), Failure> {
+    pub(super) fn process_ids(&self) -> Vec<u32> {
+        self.nodes.iter().map(|node| node.process_id).collect()
+    }
+
+    /// Runs until there is an outcome or a broker fails.
+    pub(super) fn run(&mut self) -> Result<Outcome, Failure> {
         while !termination_requested() {
+            if self.parent.is_some_and(Parent::has_ended) {
+                tell("the parent process has ended, so the brokers stop");
+                break;
+            }
             self.start_due().map_err(|error| format!("cannot start a broker: {error}"))?;
             let Some((child, event)) = self.children.wait(POLL_INTERVAL) else { continue };
             let index = self.node_of_child[child];
             match event {
-                ChildEvent::Line(line) if line.starts_with(READY) => self.on_ready(index)?,
+                ChildEvent::Line(line) if line.starts_with(READY) => {
+                    if let Some(reported) = self.on_ready(index, &line[READY.len()..]) {
+                        return Ok(Outcome::Ready(reported));
+                    }
+                }
                 ChildEvent::Line(line) if self.is_verbose || is_notable(&line) => {
                     show(index, &line)
                 }
@@ -58,7 +85,7 @@ impl Supervisor {
                 ChildEvent::Exited(status) => self.on_exit(index, status)?,
             }
         }
-        Ok(())
+        Ok(Outcome::Ended)
     }
 
     fn start_due(&mut self) -> io::Result<()> {
@@ -70,26 +97,27 @@ impl Supervisor {
             command.arg("start").env_remove(FROM_ENV).env_remove("NOTIFY_SOCKET");
             command.args(node.settings.iter().map(|setting| format!("--set={setting}")));
             self.node_of_child.push(index);
-            let process_id = self.children.spawn(command)?;
-            show(index, &format!("starting on {} as process {process_id}", node.address));
+            node.process_id = self.children.spawn(command)?;
+            show(index, &format!("starting on {} as process {}", node.address, node.process_id));
         }
         Ok(())
     }
 
-    fn on_ready(&mut self, index: usize) -> Result<(), Failure> {
-        if std::mem::replace(&mut self.nodes[index].was_ready, true) {
+    /// Returns the addresses of all brokers if this one was the last to become ready.
+    fn on_ready(&mut self, index: usize, address: &str) -> Option<Vec<SocketAddr>> {
+        let node = &mut self.nodes[index];
+        if node.reported.is_some() {
             show(index, "ready again");
-        } else if self.nodes.iter().all(|node| node.was_ready) {
-            let all: Vec<String> = self.nodes.iter().map(|node| node.address.to_string()).collect();
-            print(format!("{READY}{}\n", all.join(",")))?;
+            return None;
         }
-        Ok(())
+        node.reported = Some(address.parse().unwrap_or(node.address));
+        self.nodes.iter().map(|node| node.reported).collect()
     }
 
     fn on_exit(&mut self, index: usize, status: io::Result<ExitStatus>) -> Result<(), String> {
         let (id, node) = (index + 1, &mut self.nodes[index]);
         let status = status.map_err(|error| format!("cannot wait for broker {id}: {error}"))?;
-        if !node.was_ready || status.code().is_some_and(|code| code != 0) {
+        if node.reported.is_none() || status.code().is_some_and(|code| code != 0) {
             return Err(format!("broker {id} failed ({status}); its last line gives the cause"));
         }
         node.start_at = Some(self.children.elapsed() + RESTART_DELAY);

@@ -145,7 +145,7 @@ pub(crate) fn receive_into(fd: &OwnedFd, buffer: &mut Vec<u8>, max: usize) -> io
 }
 
 /// Keeps an address ours: bound, not listening, so no connection reaches it.
-pub(crate) struct ReservedSocket(#[expect(dead_code, reason = "held for its drop")] OwnedFd);
+pub(crate) struct ReservedSocket(OwnedFd);
 
 impl ReservedSocket {
     /// Reserves `address`, and says which it is when its port was 0.
@@ -166,6 +166,11 @@ impl ReservedSocket {
             net::bind(&fd, &address)?;
         }
         Ok((local(&fd)?, Self(fd)))
+    }
+
+    /// Lets the probe of [`Self::bind`] pass this socket. The kernel still picks other ports.
+    pub(crate) fn share(&self) -> io::Result<()> {
+        Ok(sockopt::set_socket_reuseaddr(&self.0, true)?)
     }
 }
 

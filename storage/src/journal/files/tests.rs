@@ -30,9 +30,10 @@ fn zeros_run_ahead_of_the_groups() {
     simulation.block_on(host, |reactor| async move {
         let config = JournalConfig { file_bytes: 64 * KIB, files: 2, group_bytes_max: 16 << 10 };
         let dir = Path::new("/journal");
-        let mut files = JournalFiles::open(&reactor.disk(), dir, (1, 0), &config, false)
-            .await
-            .expect("a good disk");
+        let mut files =
+            JournalFiles::open(&reactor.disk(), dir, (1, 0), &config, IoConfig::default())
+                .await
+                .expect("a good disk");
         assert_eq!(begin(&mut files), Some((0, 0..16)));
         assert_eq!(block(files.place(4 * KIB, 1)), None, "zeros are on their way");
         files.end_zeros(0);
@@ -60,7 +61,14 @@ fn zeros_are_written_to_one_file_ahead() {
     simulation.block_on(host, |reactor| async move {
         let config = JournalConfig { file_bytes: 16 * KIB, files: 4, group_bytes_max: 4 << 10 };
         let open = async || {
-            JournalFiles::open(&reactor.disk(), Path::new("/journal"), (1, 0), &config, false).await
+            JournalFiles::open(
+                &reactor.disk(),
+                Path::new("/journal"),
+                (1, 0),
+                &config,
+                IoConfig::default(),
+            )
+            .await
         };
         let mut files = open().await.expect("a good disk");
         let fill = async |files: &mut JournalFiles| {
@@ -98,9 +106,10 @@ fn trimming_is_wanted_when_half_of_the_files_are_full() {
         for (files, expected) in [(2, 1), (3, 1), (4, 2), (6, 3)] {
             let config = JournalConfig { file_bytes: 64 * KIB, files, group_bytes_max: 16 << 10 };
             let dir = PathBuf::from(format!("/journal-{files}"));
-            let mut files = JournalFiles::open(&reactor.disk(), &dir, (1, 0), &config, false)
-                .await
-                .expect("a good disk");
+            let mut files =
+                JournalFiles::open(&reactor.disk(), &dir, (1, 0), &config, IoConfig::default())
+                    .await
+                    .expect("a good disk");
             let mut sequence = 0;
             while !files.want_trimming() {
                 sequence += 1;
@@ -119,9 +128,10 @@ fn the_newest_group_is_not_written_over() {
     simulation.block_on(host, |reactor| async move {
         let config = JournalConfig { file_bytes: 64 * KIB, files: 3, group_bytes_max: 16 << 10 };
         let dir = Path::new("/journal");
-        let mut files = JournalFiles::open(&reactor.disk(), dir, (1, 0), &config, false)
-            .await
-            .expect("a good disk");
+        let mut files =
+            JournalFiles::open(&reactor.disk(), dir, (1, 0), &config, IoConfig::default())
+                .await
+                .expect("a good disk");
         let mut newest = None;
         for sequence in 1..20 {
             let place = block(files.place(64 * KIB, sequence)).expect("no zeros are on their way");

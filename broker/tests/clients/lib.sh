@@ -35,6 +35,17 @@ finish() {
 trap finish EXIT
 trap 'exit 130' INT TERM
 
+# install_confluent_kafka: install that client and pytest once; sets `venv`.
+install_confluent_kafka() {
+  local requirements=$clients/confluent-kafka/requirements.txt
+  venv=$cache/confluent-kafka-checks
+  ! cmp -s "$requirements" "$venv/installed" || return 0
+  rm -rf "$venv"
+  python3 -m venv "$venv"
+  "$venv/bin/pip" install --quiet --disable-pip-version-check --requirement "$requirements"
+  cp "$requirements" "$venv/installed"
+}
+
 # start_broker KEY=VALUE ...: start the broker on a free port with these settings; sets `bootstrap`.
 start_broker() {
   if [[ -n ${KAFKA_BOOTSTRAP:-} ]]; then

@@ -226,10 +226,8 @@ fn judge_fixed_buffers(facts: &Facts) -> Option<Finding> {
         return None;
     }
     let sentence = format!(
-        "only {} KiB of memory may be locked (RLIMIT_MEMLOCK), of which the registered write \
-        buffers of {} shards need more than half, without which writes cost more CPU: {MEMLOCK_REMEDY}",
+        "only {} KiB of memory may be locked, so writes cost a little more CPU: {MEMLOCK_REMEDY}",
         facts.memlock_bytes >> 10,
-        facts.shards,
     );
     Some(Finding { severity: Severity::Limits, sentence })
 }

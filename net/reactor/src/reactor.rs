@@ -272,7 +272,7 @@ impl Reactor {
         self.stall_detector().map(StallDetector::durations).unwrap_or_default()
     }
 
-    /// From now on, each turn of this shard that takes 10 ms or more is logged with its task.
+    /// From now on, turns of this shard that take 10 ms or more are logged with their task.
     pub fn log_stalls(&self) {
         if let Some(detector) = self.stall_detector() {
             detector.logs.set(true);

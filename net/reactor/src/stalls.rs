@@ -2,7 +2,7 @@
 //! up, a task that computed, or a CPU that another process had.
 
 use std::cell::{Cell, RefCell};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::durations::Durations;
 use crate::shard::ShardId;
@@ -25,6 +25,11 @@ pub struct Stalls {
 /// A turn that takes longer is logged.
 const LOGGED_MIN: Duration = Duration::from_millis(10);
 
+/// A busy host stalls a shard all the time, so after a line only a far longer stall gets another
+/// within this time.
+const QUIET: Duration = Duration::from_secs(60);
+const FAR_LONGER: u32 = 4;
+
 /// The stall detector of one shard.
 #[derive(Default)]
 pub(crate) struct StallDetector {
@@ -32,6 +37,10 @@ pub(crate) struct StallDetector {
     /// The longest poll of the current turn, and the name of its task.
     longest: Cell<(Duration, &'static str)>,
     pub(crate) logs: Cell<bool>,
+    /// When the last line was logged, and how long its stall was.
+    logged: Cell<Option<(Instant, Duration)>>,
+    /// The stalls of [`LOGGED_MIN`] or more since then.
+    unlogged: Cell<u64>,
 }
 
 impl StallDetector {
@@ -48,8 +57,24 @@ impl StallDetector {
         }
         if took >= LOGGED_MIN && self.logs.get() {
             let (task, ms) = (readable(task), took.as_millis());
-            tracing::info!(shard = shard.0, task, ms, "reactor stalled");
+            match self.admit_line(Instant::now(), took) {
+                Some(unlogged) => {
+                    tracing::info!(shard = shard.0, task, ms, unlogged, "reactor stalled")
+                }
+                None => tracing::debug!(shard = shard.0, task, ms, "reactor stalled"),
+            }
         }
+    }
+
+    /// If this stall gets a line, returns how many got none since the last one.
+    fn admit_line(&self, now: Instant, took: Duration) -> Option<u64> {
+        let recent = self.logged.get().filter(|(at, _)| now - *at < QUIET);
+        if recent.is_some_and(|(_, logged)| took < logged * FAR_LONGER) {
+            self.unlogged.set(self.unlogged.get() + 1);
+            return None;
+        }
+        self.logged.set(Some((now, took)));
+        Some(self.unlogged.take())
     }
 
     pub(crate) fn total(&self) -> Duration {
@@ -67,9 +92,34 @@ impl Stalls {
     }
 }
 
-/// Shortens the type name of a future to the functions that made it.
+/// Shortens the type name of a future to the function that made it, without the types around it.
 fn readable(task: &str) -> String {
-    task.replace("::{{closure}}", "").replace("ringlane::", "").chars().take(160).collect()
+    let task = task.replace("::{{closure}}", "");
+    let is_wrapper = |path: &&str| {
+        let crates = ["core::", "alloc::", "std::", "ringlane_reactor::", "::"];
+        !path.contains("::") || crates.iter().any(|name| path.starts_with(name))
+    };
+    let mut paths = task.split(['<', '>', ',', ' ', '&', '(', ')']);
+    let outermost = task.split('<').next().unwrap_or_default();
+    let path = paths.find(|path| !is_wrapper(path)).unwrap_or(outermost);
+    path.trim_start_matches("ringlane::").trim_start_matches("ringlane_").to_owned()
+}
+
+#[test]
+fn a_busy_host_gets_a_line_a_minute_and_one_for_a_far_longer_stall() {
+    let (detector, start) = (StallDetector::default(), Instant::now());
+    let admit = |(at, ms): (u32, u64)| {
+        detector.admit_line(start + QUIET / 60 * at, Duration::from_millis(ms))
+    };
+    let lines = [(0, 12), (1, 40), (2, 11), (3, 500), (62, 600), (63, 10)].map(admit);
+    assert_eq!(lines, [Some(0), None, None, Some(2), None, Some(1)]);
+}
+
+#[test]
+fn a_task_is_named_without_the_types_around_it() {
+    let task = "core::pin::Pin<alloc::boxed::Box<ringlane_storage::journal::run<u8>::{{closure}}>>";
+    assert_eq!(readable(task), "storage::journal::run");
+    assert_eq!(readable("the scrubber"), "the scrubber");
 }
 
 #[test]

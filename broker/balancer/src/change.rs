@@ -33,7 +33,7 @@ pub enum ChangeError {
     #[error("Broker {0} has no replica of {1:.249}-{2}; see `ringlane topic describe`.")]
     UnknownReplica(i32, String, i32),
     /// The core does not exist.
-    #[error("Broker {0} has the cores 0 to {1}.")]
+    #[error("Broker {0} has the shards 0 to {1}.")]
     UnknownCore(i32, u16),
     /// Only a running broker can move a replica between its cores.
     #[error("Broker {0} is down or stopping; start it first.")]

@@ -4,6 +4,7 @@ use clap::{Args, Subcommand};
 use ringlane_client::Client;
 use serde_json::json;
 
+use crate::amounts::{Unit, amount};
 use crate::configs::{self, CLIENT_METRICS, Resource};
 use crate::connect::Connect;
 use crate::failure::Failure;
@@ -38,6 +39,7 @@ enum Command {
         metrics: String,
         /// The time between two pushes.
         #[arg(long, value_name = "MS", default_value_t = 300_000)]
+        #[arg(value_parser = amount::<u32>(Unit::MS, 0..=u32::MAX.into()))]
         interval_ms: u32,
         /// Only clients that match, as in client_id=etl.*. May be given more than once.
         #[arg(long = "match", value_name = "KEY=PATTERN")]

@@ -1,12 +1,14 @@
 //! Deletes what is named, one after the other, as rm does: also behind one that is refused.
 
-use ringlane_client::Error;
+use ringlane_client::{Client, Error};
 
 use crate::failure::Failure;
+use crate::hint;
 use crate::output::{print_line, tell};
 
 /// Calls `delete` for each name and prints which are gone. Fails at the end if one is not.
 pub(crate) async fn delete_each(
+    client: &Client,
     names: &[String],
     delete: impl AsyncFn(&str) -> Result<(), Error>,
 ) -> Result<(), Failure> {
@@ -21,7 +23,7 @@ pub(crate) async fn delete_each(
             Err(error) => {
                 let is_about_name = error.code().is_some() || matches!(error, Error::Invalid(_));
                 if let Some(earlier) = failure.replace(error.into()) {
-                    tell(format!("ringlane: {earlier}"));
+                    tell(format!("ringlane: {}", hint::add(client, earlier).await));
                 }
                 if !is_about_name {
                     break;

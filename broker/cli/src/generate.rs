@@ -1,36 +1,19 @@
 //! `ringlane completion` and `ringlane man`: files that are generated from the commands' help.
 
+mod completion;
+mod names;
+
 use std::io;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Command};
-use clap_complete::Shell;
 use clap_mangen::Man;
 use clap_mangen::roff::{Roff, roman};
 use ringlane_reactor::host_files;
 
 use crate::failure::Failure;
-use crate::output::{print, print_line};
-
-/// Print a completion script for a shell.
-#[derive(Args)]
-#[command(after_help = "Examples:
-  source <(ringlane completion bash)
-  ringlane completion zsh > \"${fpath[1]}/_ringlane\"
-  ringlane completion fish > ~/.config/fish/completions/ringlane.fish")]
-pub struct Completion {
-    /// The shell.
-    shell: Shell,
-}
-
-impl Completion {
-    /// Runs the command.
-    pub fn run(self, mut root: Command) -> Result<(), Failure> {
-        let mut script = Vec::new();
-        clap_complete::generate(self.shell, &mut root, "ringlane", &mut script);
-        print(script)
-    }
-}
+use crate::output::print_line;
+pub use completion::Completion;
 
 /// Write a man page for each command.
 #[derive(Args)]

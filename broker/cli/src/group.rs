@@ -179,5 +179,5 @@ async fn delete_offsets(client: Client, args: DeleteOffsets) -> Result<(), Failu
 
 async fn delete(client: Client, args: Delete) -> Result<(), Failure> {
     let admin = Admin::new(&client);
-    delete_each(&args.groups, async |group: &str| admin.delete_group(group).await).await
+    delete_each(&client, &args.groups, async |group: &str| admin.delete_group(group).await).await
 }

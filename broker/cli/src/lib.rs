@@ -55,7 +55,9 @@ pub use profile::Profile;
 pub use quota::Quota;
 pub use remote::Remote;
 #[doc(hidden)]
-pub use ringlane_command::{connect, escape, failure, input, key_value, output, registry};
+pub use ringlane_command::{
+    amounts, connect, escape, failure, hint, input, key_value, output, registry,
+};
 pub use schema::Schema;
 pub use security::Security;
 pub use token::Token;

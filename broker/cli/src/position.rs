@@ -5,6 +5,10 @@ mod last;
 use clap::ValueEnum;
 use ringlane_client::{Client, Error, Isolation, OffsetAt, Position};
 
+use crate::amounts::Unit;
+use crate::output::tell;
+use crate::rows;
+
 /// The values of Kafka's `isolation.level`.
 #[derive(ValueEnum, Clone, Copy)]
 #[value(rename_all = "snake_case")]
@@ -45,7 +49,8 @@ pub fn parse(text: &str) -> Result<Place, String> {
         _ => match text.split_at_checked(1) {
             Some(("@", ms)) => number_from(ms).map(Position::Timestamp).map(Place::At),
             Some(("-", amount)) => {
-                number_from(amount).map(Place::Last).or_else(|| duration_ms(amount).map(Place::Ago))
+                let ago = Unit::MS.convert(amount).ok().map(Place::Ago);
+                number_from(amount).map(Place::Last).or(ago)
             }
             _ if text.bytes().all(|byte| byte.is_ascii_digit()) => {
                 number_from(text).map(Position::Offset).map(Place::At)
@@ -67,9 +72,14 @@ fn number_from(digits: &str) -> Option<i64> {
     digits.parse().ok().filter(|&number: &i64| number >= 0 && !digits.starts_with('+'))
 }
 
-fn duration_ms(text: &str) -> Option<i64> {
-    let units = [('s', 1_000), ('m', 60_000), ('h', 3_600_000), ('d', 86_400_000)];
-    units.iter().find_map(|(unit, ms)| number_from(text.strip_suffix(*unit)?)?.checked_mul(*ms))
+/// Returns the milliseconds since 1970 if `number` can be a time from 2001 to 2286, in seconds or
+/// in milliseconds.
+fn as_time_ms(number: i64) -> Option<i64> {
+    match number.checked_ilog10()? {
+        9 => Some(number * 1000),
+        12 => Some(number),
+        _ => None,
+    }
 }
 
 impl Place {
@@ -80,6 +90,25 @@ impl Place {
             Self::Ago(ms) => Self::At(Self::time_before(client, ms)),
             _ => self,
         }
+    }
+
+    /// Warns of an offset that looks like a time, unless a partition of `topics` has reached it.
+    pub async fn warn_of_time(self, option: &str, client: &Client, topics: &[String]) {
+        let Self::At(Position::Offset(offset)) = self else { return };
+        let Some(ms) = as_time_ms(offset) else { return };
+        for name in topics {
+            // The command itself reports these errors.
+            let Ok(topic) = client.topic(name).await else { return };
+            let all = Vec::from_iter(0..topic.partitions.len() as i32);
+            let ends = Self::At(Position::Latest).find(client, name, &all).await;
+            if ends.is_ok_and(|ends| ends.iter().any(|end| end.offset >= offset)) {
+                return;
+            }
+        }
+        tell(format!(
+            "ringlane: {option} {offset} is taken as an offset; for the time {}, write @{ms}",
+            rows::time(ms)
+        ));
     }
 
     fn time_before(client: &Client, ms: i64) -> Position {
@@ -213,7 +242,8 @@ mod tests {
         assert_eq!(parse("1200"), at(Position::Offset(1200)));
         assert_eq!(parse("-5"), Ok(Place::Last(5)));
         assert_eq!(parse("-5m"), Ok(Place::Ago(300_000)));
-        assert!(["-m", "5m", "-5w", "-999999999999999d"].iter().all(|bad| parse(bad).is_err()));
+        assert_eq!(parse("-1h30m"), Ok(Place::Ago(5_400_000)));
+        assert!(["-m", "5m", "-5y", "-999999999999999d"].iter().all(|bad| parse(bad).is_err()));
         assert_eq!(parse("@1700000000000"), at(Position::Timestamp(1_700_000_000_000)));
         assert_eq!(parse("2023-11-14T22:13:20Z"), at(Position::Timestamp(1_700_000_000_000)));
         assert_eq!(parse("2023-11-14"), at(Position::Timestamp(1_699_920_000_000)));

@@ -7,7 +7,7 @@ use ringlane_command::profiles::{
     BOOTSTRAP_KEY, CURRENT, cannot, check_bootstrap, current, directory, existing, file, names,
     stored_choice,
 };
-use ringlane_properties::Property;
+use ringlane_properties::{Property, expand_home};
 use ringlane_reactor::host_files;
 use serde_json::json;
 
@@ -58,7 +58,7 @@ struct Create {
     /// The profile's name: letters, digits, '.', '_' and '-'.
     name: String,
     /// Comma-separated brokers. The default is bootstrap.servers of --command-config.
-    #[arg(long, visible_alias = "bootstrap-server", value_name = "HOST:PORT")]
+    #[arg(long, short, visible_alias = "bootstrap-server", value_name = "HOST:PORT")]
     bootstrap: Option<String>,
     /// Kafka client properties to copy into the profile.
     #[arg(long, value_name = "FILE")]
@@ -122,7 +122,7 @@ fn create(args: &Create) -> Result<(), Failure> {
 /// Formats a property. Paths become absolute, because a profile is used in any directory.
 fn line(Property { key, value, .. }: &Property) -> String {
     let is_path = key.ends_with(".location") && !value.starts_with("${");
-    let absolute = path::absolute(value).ok().filter(|_| is_path);
+    let absolute = path::absolute(expand_home(Path::new(value))).ok().filter(|_| is_path);
     let value = absolute.map_or_else(|| value.clone(), |path| path.display().to_string());
     format!("{key}={}\n", value.replace('\\', "\\\\").replace('\n', "\\n").replace('\r', "\\r"))
 }

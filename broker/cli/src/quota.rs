@@ -3,11 +3,13 @@
 use clap::{Args, Subcommand};
 use ringlane_client::route::{self, Target};
 use ringlane_client::{Client, Error};
+use ringlane_properties::nearest_name;
 use ringlane_wire::messages::alter_client_quotas::{EntityData, EntryData, OpData};
 use ringlane_wire::messages::describe_client_quotas::{self, ComponentData};
 use ringlane_wire::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
 use serde_json::{Value, json};
 
+use crate::amounts::Unit;
 use crate::connect::Connect;
 use crate::failure::Failure;
 use crate::key_value;
@@ -18,6 +20,13 @@ const MATCH_EXACT: i8 = 0;
 const MATCH_DEFAULT: i8 = 1;
 const MATCH_ANY_NAME: i8 = 2;
 const SUBJECT: &str = "the quotas";
+const KEYS: [&str; 5] = [
+    "producer_byte_rate",
+    "consumer_byte_rate",
+    "request_percentage",
+    "controller_mutation_rate",
+    "connection_creation_rate",
+];
 
 /// Limit users, client ids and addresses.
 #[derive(Args)]
@@ -28,7 +37,7 @@ const SUBJECT: &str = "the quotas";
   connection_creation_rate                 connections per second, for addresses only
 
 Examples:
-  ringlane quota set --client-id etl producer_byte_rate=10000000
+  ringlane quota set --client-id etl producer_byte_rate=10MiB
   ringlane quota set --default-ip connection_creation_rate=50
   ringlane quota list
   ringlane quota unset --client-id etl producer_byte_rate")]
@@ -50,7 +59,7 @@ enum Command {
     },
     /// Set quotas for a user, a client id, both together, or an address.
     Set {
-        /// Such as producer_byte_rate=10000000. `ringlane quota --help` lists the quotas.
+        /// Such as producer_byte_rate=10MiB. `ringlane quota --help` lists the quotas.
         #[arg(required = true, value_name = "QUOTA=NUMBER", value_parser = quota_value)]
         values: Vec<(String, f64)>,
         #[command(flatten)]
@@ -102,8 +111,10 @@ impl Entity {
 
 fn quota_value(text: &str) -> Result<(String, f64), String> {
     let (key, value) = key_value(text)?;
-    let number = value.parse().ok().filter(|number: &f64| number.is_finite() && *number > 0.0);
-    Ok((key, number.ok_or("expected a number above 0, without a unit")?))
+    let rate = Unit::of_setting(&key).and_then(|unit| unit.convert(&value).ok());
+    let number = rate.map(|rate| rate as f64).or(value.parse().ok());
+    let number = number.filter(|number| number.is_finite() && *number > 0.0);
+    Ok((key, number.ok_or("expected a number above 0, or for bytes a rate such as 10MiB")?))
 }
 
 impl Quota {
@@ -167,7 +178,9 @@ async fn alter(client: &Client, entity: &Entity, ops: Vec<OpData<'_>>) -> Result
         let problem = "say whose quota it is, with --user, --client-id, --ip or a --default option";
         return Err(Failure::Usage(problem.into()));
     }
-    submit(client, EntryData { entity, ops }, false).await?;
+    let meant = ops.iter().find_map(|op| nearest_name(op.key, KEYS));
+    let hint = meant.map(|key| format!("did you mean {key}?")).unwrap_or_default();
+    submit(client, EntryData { entity, ops }, false).await.map_err(|it| it.and(&hint))?;
     print("altered the quotas\n")
 }
 

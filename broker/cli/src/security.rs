@@ -16,6 +16,7 @@ use ringlane_properties::Secret;
 use ringlane_reactor::{ShardConfig, run_shards, write_private_files};
 use serde_json::json;
 
+use crate::amounts::{Unit, amount};
 use crate::failure::Failure;
 use crate::output;
 use certificates::Authority;
@@ -62,7 +63,7 @@ struct Init {
     #[arg(long, value_name = "NAME", default_value = "admin", value_parser = user_name)]
     admin: String,
     /// How long the nodes' certificates are valid. The CA is valid for ten years.
-    #[arg(long, default_value_t = 730, value_parser = clap::value_parser!(u32).range(1..=3650))]
+    #[arg(long, default_value_t = 730, value_parser = amount::<u32>(Unit::DAYS, 1..=3650))]
     days: u32,
     /// The directory into which you will copy node-N on each host [default: --out]
     #[arg(long, value_name = "DIR")]

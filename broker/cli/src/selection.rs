@@ -5,6 +5,7 @@ use regex::RegexSet;
 use ringlane_client::{Client, NodeId, route};
 
 use crate::failure::Failure;
+use crate::output::tell;
 
 // Topics by name or by pattern.
 #[derive(Args, Clone)]
@@ -34,6 +35,20 @@ impl Topics {
             let patterns = self.names.join(" or ");
             let advice = "a pattern must match the whole name, as 'orders.*' does";
             return Err(format!("no topic matches {patterns}; {advice}").into());
+        }
+        Ok(names)
+    }
+
+    /// Like [`Self::resolve`], but no pattern selects the schema registry's topic.
+    pub(crate) async fn resolve_for_change(&self, client: &Client) -> Result<Vec<String>, Failure> {
+        let (mut names, schemas) = (self.resolve(client).await?, ringlane_registry::TOPIC);
+        let is_named = self.names.iter().any(|name| name == schemas);
+        if !is_named && names.iter().any(|name| name == schemas) {
+            tell(format!("skipping {schemas}, the schema registry's topic; name it to include it"));
+            names.retain(|name| name != schemas);
+        }
+        if names.is_empty() {
+            return Err(format!("no other topic matches {}", self.names.join(" or ")).into());
         }
         Ok(names)
     }

@@ -2,7 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use clap::{Args, Subcommand, value_parser};
+use clap::{Args, Subcommand};
 use ringlane_client::route::{self, Target};
 use ringlane_client::{Client, Error};
 use ringlane_wire::messages::create_delegation_token::CreatableRenewers;
@@ -13,6 +13,7 @@ use ringlane_wire::messages::{
 };
 use serde_json::{Value, json};
 
+use crate::amounts::{Unit, amount};
 use crate::connect::Connect;
 use crate::failure::Failure;
 use crate::output::{print_json, print_line};
@@ -45,7 +46,7 @@ enum Command {
         #[arg(allow_hyphen_values = true)]
         id: String,
         /// Counted from now. The default is the broker's delegation.token.expiry.time.ms.
-        #[arg(long, value_name = "MS", value_parser = value_parser!(i64).range(1..))]
+        #[arg(long, value_name = "MS", value_parser = amount::<i64>(Unit::MS, 1..=i64::MAX))]
         period_ms: Option<i64>,
     },
     /// Invalidate a token now.
@@ -66,7 +67,7 @@ struct Create {
     #[arg(long = "renewer", value_name = "USER")]
     renewers: Vec<String>,
     /// The default is the broker's delegation.token.max.lifetime.ms.
-    #[arg(long, value_name = "MS", value_parser = value_parser!(i64).range(1..))]
+    #[arg(long, value_name = "MS", value_parser = amount::<i64>(Unit::MS, 1..=i64::MAX))]
     max_lifetime_ms: Option<i64>,
     #[command(flatten)]
     rows: Rows,

@@ -1,4 +1,4 @@
-//! `ringlane top`: the busiest topics, partitions, clients and cores, live.
+//! `ringlane top`: the busiest topics, partitions, clients and shards, live.
 
 use std::time::Duration;
 
@@ -9,6 +9,7 @@ use ringlane_reactor::{Either, Keyboard, Reactor, race, termination_requested};
 use ringlane_wire::ErrorCode;
 use serde_json::json;
 
+use crate::amounts::{Unit, amount};
 use crate::connect::Connect;
 use crate::escape;
 use crate::failure::Failure;
@@ -21,7 +22,7 @@ const KEY_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Findings are sought among at least this many clients, also where fewer are shown.
 const CLIENTS_MIN: usize = 100;
 
-/// Show the busiest topics, partitions, clients and cores, live.
+/// Show the busiest topics, partitions, clients and shards, live.
 ///
 /// It also names producers with tiny batches and consumers that read from disk. On a terminal it
 /// runs until q or Ctrl-C; otherwise it prints one report. It needs Describe on the cluster.
@@ -30,7 +31,7 @@ const CLIENTS_MIN: usize = 100;
     after_help = "All figures are per second, except BATCH, which is the mean size of a batch:
   IN, OUT     bytes of records that were produced and fetched
   COLD        the part of OUT that came from a disk or from the remote store
-  ONCE        bytes that were written once, to their segments, and not also to the journal
+  BYPASSED    bytes that were written only to their segments, and not also to the journal
   THROTTLED   the pauses that quotas imposed, summed over the client's responses
 
 Examples:
@@ -39,7 +40,7 @@ Examples:
   ringlane top --json --count 30            one line of JSON for each report"
 )]
 pub struct Top {
-    /// Show only this topic and its partitions. The clients and cores are still all.
+    /// Show only this topic and its partitions. The clients and shards are still all.
     #[arg(long, value_name = "NAME")]
     topic: Option<String>,
     /// Rows of each table. The default is what fits the terminal, or 10.
@@ -47,7 +48,7 @@ pub struct Top {
     rows: Option<u64>,
     /// Time between reports.
     #[arg(long, value_name = "SECONDS", default_value_t = 2)]
-    #[arg(value_parser = value_parser!(u64).range(1..=3600))]
+    #[arg(value_parser = amount::<u64>(Unit::SECONDS, 1..=3600))]
     interval: u64,
     /// Print this many reports, one below the other, and exit.
     #[arg(long, value_name = "COUNT", value_parser = value_parser!(u64).range(1..))]
@@ -206,7 +207,7 @@ fn topics(load: &Load, rows: usize) -> Table {
 }
 
 fn partitions(load: &Load, rows: usize) -> Table {
-    let mut table = Table::new(&[&["PARTITION", "BROKER", "CORE"][..], &TRAFFIC].concat());
+    let mut table = Table::new(&[&["PARTITION", "BROKER", "SHARD"][..], &TRAFFIC].concat());
     for it in load.partitions.iter().take(rows) {
         let core = it.core.map_or("-".to_owned(), |core| core.to_string());
         let place = vec![format!("{}-{}", it.topic, it.partition), it.broker.to_string(), core];
@@ -231,7 +232,8 @@ fn clients(load: &Load, rows: usize) -> Table {
 }
 
 fn cores(load: &Load, rows: usize) -> Table {
-    let head = ["BROKER", "CORE", "CPU", "", "CONNECTIONS", "REQUESTS", "RECEIVED", "SENT", "ONCE"];
+    let head =
+        ["BROKER", "SHARD", "CPU", "", "CONNECTIONS", "REQUESTS", "RECEIVED", "SENT", "BYPASSED"];
     let mut table = Table::new(&head);
     for it in load.cores.iter().take(rows) {
         let filled = (it.cpu * 10.0).round() as usize;

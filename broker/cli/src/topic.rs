@@ -11,24 +11,26 @@ use ringlane_client::{
     Admin, Client, ConfigChange, ConfigEntry, ConfigResource, ConfigSource, Error, NewTopic,
     Position, TopicInfo,
 };
+use ringlane_properties::did_you_mean;
 use ringlane_wire::ErrorCode;
 use serde_json::json;
 
+use crate::amounts::convert_settings;
 use crate::connect::Connect;
 use crate::delete::delete_each;
 use crate::failure::Failure;
 use crate::key_value;
-use crate::output::{Table, list, print, print_json, print_line};
+use crate::output::{Table, list, print, print_json, print_line, tell};
 use crate::selection::{Topics, whole_names};
 
 /// Create, list, describe, alter and delete topics.
 #[derive(Args)]
 #[command(after_help = "Examples:
   ringlane topic create orders --partitions 12
-  ringlane topic create audit --config max.message.bytes=10485760
+  ringlane topic create audit --config retention.ms=30d
   ringlane topic list
   ringlane topic describe orders --json
-  ringlane topic alter orders --partitions 24 --set max.message.bytes=10485760
+  ringlane topic alter orders --partitions 24 --set max.message.bytes=10MiB
   ringlane topic alter orders --unset max.message.bytes
   ringlane topic alter orders audit --replication-factor 3
   ringlane topic delete-records orders --before 2026-05-01T00:00:00Z
@@ -59,13 +61,13 @@ struct Create {
     /// Leave a topic that exists as it is, instead of failing.
     #[arg(long)]
     if_not_exists: bool,
-    /// How many partitions it has; the broker's num.partitions if not said.
+    /// How many partitions it has [default: the broker's num.partitions].
     #[arg(long, short, value_name = "COUNT")]
     partitions: Option<i32>,
-    /// How many brokers hold each partition; the broker's default.replication.factor if not said.
+    /// How many brokers hold each partition [default: the broker's default.replication.factor].
     #[arg(long, short, value_name = "COUNT")]
     replication_factor: Option<i16>,
-    /// A setting of its own. May be given more than once.
+    /// A setting of its own, such as retention.ms=7d. May be given more than once.
     #[arg(long = "config", short, value_name = "KEY=VALUE", value_parser = key_value)]
     configs: Vec<(String, String)>,
     #[command(flatten)]
@@ -78,7 +80,7 @@ struct List {
     /// Only topics whose whole name matches one of these regular expressions.
     #[arg(value_name = "PATTERN")]
     patterns: Vec<String>,
-    /// Also the broker's own, as __consumer_offsets.
+    /// Also the broker's own, as __consumer_offsets and _schemas.
     #[arg(long)]
     internal: bool,
     /// As JSON.
@@ -116,7 +118,7 @@ struct Alter {
     /// the rate that `ringlane cluster moves --throttle` sets.
     #[arg(long, short, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..))]
     replication_factor: Option<u16>,
-    /// Give a setting a value. May be given more than once.
+    /// Give a setting a value, as in retention.bytes=1GiB. May be given more than once.
     #[arg(long, visible_alias = "config", value_name = "KEY=VALUE", value_parser = key_value)]
     set: Vec<(String, String)>,
     /// Give a setting back its default. May be given more than once.
@@ -145,14 +147,18 @@ impl Topic {
     /// Runs the command.
     pub fn run(self) -> Result<(), Failure> {
         match self.command {
-            Command::Create(args) => {
+            Command::Create(mut args) => {
+                convert_settings(&mut args.configs)?;
                 args.connect.clone().run(move |client| create(client, args.clone()))
             }
             Command::List(args) => args.connect.clone().run(move |c| list_all(c, args.clone())),
             Command::Describe(args) => {
                 args.connect.clone().run(move |client| describe(client, args.clone()))
             }
-            Command::Alter(args) => args.connect.clone().run(move |c| alter(c, args.clone())),
+            Command::Alter(mut args) => {
+                convert_settings(&mut args.set)?;
+                args.connect.clone().run(move |c| alter(c, args.clone()))
+            }
             Command::Reassign(args) => {
                 args.connect.clone().run(move |c| replicas::reassign(c, args.clone()))
             }
@@ -210,7 +216,9 @@ async fn list_all(client: Client, args: List) -> Result<(), Failure> {
         return print_json(&topics.map(topic).collect());
     }
     let mut table = Table::new(&["TOPIC", "PARTITIONS", "REPLICAS"]);
-    for topic in topics {
+    // Kafka's protocol does not call the registry's topic internal, and the JSON follows it.
+    let shows_schemas = args.internal || !patterns.is_empty();
+    for topic in topics.filter(|topic| shows_schemas || &*topic.name != ringlane_registry::TOPIC) {
         let counts = [topic.partitions.len().to_string(), replicas(topic).to_string()];
         table.row([vec![topic.name.to_string()], counts.to_vec()].concat());
     }
@@ -307,11 +315,12 @@ fn print_configs(configs: &[ConfigEntry], defaults: bool) -> Result<(), Failure>
 }
 
 async fn alter(client: Client, args: Alter) -> Result<(), Failure> {
-    let names = args.topics.resolve(&client).await?;
+    let names = args.topics.resolve_for_change(&client).await?;
     // A misspelt name fails before any topic is changed.
     for name in &names {
         client.topic(name).await?;
     }
+    warn_of_unknown_keys(&client, &names[0], &args.unset).await;
     let minimum = match args.replication_factor {
         Some(_) => replicas::new_minimum(&client, &args.set, &args.unset).await,
         None => None,
@@ -325,6 +334,19 @@ async fn alter(client: Client, args: Alter) -> Result<(), Failure> {
     match args.replication_factor {
         Some(factor) => replicas::set_factor(&client, &names, factor.into(), minimum).await,
         None => Ok(()),
+    }
+}
+
+/// A broker accepts the removal of an unknown setting, which would hide a typo.
+async fn warn_of_unknown_keys(client: &Client, topic: &str, keys: &[String]) {
+    if keys.is_empty() {
+        return;
+    }
+    let resource = ConfigResource::Topic(topic.to_owned());
+    let Ok(known) = Admin::new(client).describe_configs(&resource).await else { return };
+    for key in keys.iter().filter(|key| !known.iter().any(|it| it.name == **key)) {
+        let hint = did_you_mean(key, known.iter().map(|it| it.name.as_str()));
+        tell(format!("ringlane: warning: {topic} has no setting {key}{hint}"));
     }
 }
 
@@ -370,7 +392,7 @@ async fn alter_one(client: &Client, name: &str, args: Alter) -> Result<(), Failu
 
 async fn delete(client: Client, args: Delete) -> Result<(), Failure> {
     let admin = Admin::new(&client);
-    let names = args.topics.resolve(&client).await?;
+    let names = args.topics.resolve_for_change(&client).await?;
     let check = async |name: &str| {
         client.refresh(&[name]).await?;
         let is_internal = client.known_topic(name).is_some_and(|topic| topic.is_internal);
@@ -392,5 +414,5 @@ async fn delete(client: Client, args: Delete) -> Result<(), Failure> {
         check(name).await?;
         admin.delete_topic(name).await
     };
-    delete_each(&names, delete).await
+    delete_each(&client, &names, delete).await
 }

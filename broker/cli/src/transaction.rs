@@ -5,6 +5,7 @@ use ringlane_client::Client;
 use ringlane_client::transactions::{self, Description, Listing, ProducerState};
 use serde_json::json;
 
+use crate::amounts::{Unit, amount};
 use crate::connect::Connect;
 use crate::failure::Failure;
 use crate::output::{print_line, tell};
@@ -80,6 +81,7 @@ struct FindHanging {
     topic: Option<String>,
     /// Skip transactions that have written within this time.
     #[arg(long, value_name = "MINUTES", default_value_t = 15)]
+    #[arg(value_parser = amount::<u32>(Unit::MINUTES, 0..=u32::MAX.into()))]
     idle_minutes: u32,
     #[command(flatten)]
     rows: Rows,

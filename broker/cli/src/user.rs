@@ -214,5 +214,5 @@ async fn delete(client: Client, args: Delete) -> Result<(), Failure> {
             },
         }
     };
-    delete_each(&args.names, delete_one).await
+    delete_each(&client, &args.names, delete_one).await
 }

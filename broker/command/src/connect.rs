@@ -9,7 +9,9 @@ use clap::Args;
 use ringlane_client::{Client, ClientConfig, Dialer, Properties};
 use ringlane_reactor::{Queue, Reactor, ShardConfig, run_shards};
 
+use crate::amounts::{Unit, amount};
 use crate::failure::Failure;
+use crate::hint;
 use crate::output::tell;
 use crate::profiles::{self, BOOTSTRAP_KEY};
 
@@ -18,9 +20,16 @@ pub(crate) const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
 /// How long something has to stand in the way to be told. A broker that starts anew takes less.
 const TROUBLE_MIN: Duration = Duration::from_secs(4);
 
-/// Kafka's clients ignore the name of a listener before an address, as in `PLAINTEXT://host:9092`.
-fn without_listener(address: &str) -> &str {
-    address.split_once("://").map_or(address, |(_, rest)| rest)
+/// Returns `HOST:PORT`, with the default for the part that `address` lacks.
+fn complete(address: &str) -> String {
+    // Kafka's clients ignore the name of a listener, as in `PLAINTEXT://host:9092`.
+    let address = address.split_once("://").map_or(address, |(_, rest)| rest).trim();
+    let (default_host, default_port) = DEFAULT_BOOTSTRAP.split_once(':').expect("HOST:PORT");
+    if let Ok(port) = address.strip_prefix(':').unwrap_or(address).parse::<u16>() {
+        return format!("{default_host}:{port}");
+    }
+    let is_host = !address.is_empty() && (!address.contains(':') || address.ends_with(']'));
+    if is_host { format!("{address}:{default_port}") } else { address.to_owned() }
 }
 
 /// Which cluster to talk to.
@@ -28,6 +37,7 @@ fn without_listener(address: &str) -> &str {
 pub struct Connect {
     /// A broker of the cluster; more than one separated by commas. The default is the address of
     /// --profile or --command-config, $RINGLANE_BOOTSTRAP, the current profile, or 127.0.0.1:9092.
+    /// Without a port, it is 9092.
     // The alias is what Kafka's tools call it.
     #[arg(
         long,
@@ -39,9 +49,9 @@ pub struct Connect {
         value_delimiter = ','
     )]
     bootstrap: Vec<String>,
-    /// How long the cluster may take before the command gives up, in seconds.
+    /// How long the cluster may take before the command gives up: seconds, or a time such as 2m.
     #[arg(long, value_name = "SECONDS", default_value_t = 60)]
-    #[arg(value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(value_parser = amount::<u64>(Unit::SECONDS, 1..=i64::MAX))]
     #[arg(global = true, help_heading = "Connection")]
     timeout: u64,
     /// Use the address and the credentials of this profile: see `ringlane profile`.
@@ -137,9 +147,7 @@ impl Connect {
         let addresses = addresses.split(',');
         let has_file = self.security.command_config.is_some() || self.security.default.is_some();
         Ok(Destination {
-            bootstrap: addresses
-                .map(|address| without_listener(address.trim()).to_owned())
-                .collect(),
+            bootstrap: addresses.map(complete).collect(),
             properties: profile.filter(|_| !has_file).unwrap_or(file),
             is_named,
         })
@@ -157,7 +165,7 @@ impl Connect {
 
     /// Returns whether the command's cluster has one of these comma-separated addresses.
     pub(crate) fn has_any_of(&self, addresses: &str) -> bool {
-        let plain = |it: &str| without_listener(it.trim()).replace("localhost:", "127.0.0.1:");
+        let plain = |it: &str| complete(it).replace("localhost:", "127.0.0.1:");
         let own = self.destination().map(|it| it.bootstrap).unwrap_or_default();
         addresses.split(',').any(|address| own.iter().any(|it| plain(it) == plain(address)))
     }
@@ -216,7 +224,10 @@ impl Connect {
                 let (config, dialer) = cluster.prepare(&reactor, config).await?;
                 let client = Client::connect_with(&reactor, config, dialer).await?;
                 let _telling = reactor.spawn(Queue::Background, tell_of_trouble(client.clone()));
-                command(client).await
+                match command(client.clone()).await {
+                    Ok(()) => Ok(()),
+                    Err(failure) => Err(hint::add(&client, failure).await),
+                }
             }
         })
     }
@@ -269,5 +280,21 @@ async fn tell_of_trouble(client: Client) {
             tell(format!("ringlane: still trying: {trouble}"));
             told = trouble;
         }
+    }
+}
+
+#[test]
+fn an_address_gets_the_part_that_it_lacks() {
+    for (typed, address) in [
+        ("localhost", "localhost:9092"),
+        (" PLAINTEXT://kafka ", "kafka:9092"),
+        ("[::1]", "[::1]:9092"),
+        ("9093", "127.0.0.1:9093"),
+        (":9093", "127.0.0.1:9093"),
+        ("[::1]:9093", "[::1]:9093"),
+        ("kafka:port", "kafka:port"),
+        ("", ""),
+    ] {
+        assert_eq!(complete(typed), address);
     }
 }

@@ -17,6 +17,8 @@ pub enum Failure {
     Failed(String),
     /// The same, in several lines. A line break in any other message is escaped.
     Lines(Vec<String>),
+    /// The same, because the cluster has nothing of this name. A hint may be added to it.
+    Unknown { kind: Named, name: String, sentence: String },
     /// It was asked wrongly: exit code 2.
     Usage(String),
     /// A dry run has found changes to make: exit code 3.
@@ -25,13 +27,20 @@ pub enum Failure {
     Unread,
 }
 
+/// What a name stands for.
+#[derive(Clone, Copy, Debug)]
+pub enum Named {
+    Topic,
+    Group,
+}
+
 impl Failure {
     /// Tells the reason on standard error; the code to exit with.
     pub fn report(&self) -> ExitCode {
         match self {
             Self::Unread => ExitCode::SUCCESS,
             Self::Drift => ExitCode::from(3),
-            Self::Failed(_) => {
+            Self::Failed(_) | Self::Unknown { .. } => {
                 tell(format!("ringlane: {self}"));
                 ExitCode::FAILURE
             }
@@ -52,7 +61,9 @@ impl Failure {
     pub fn and(self, sentence: &str) -> Self {
         match self {
             _ if sentence.is_empty() => self,
-            Self::Failed(first) => Self::Lines(vec![first, sentence.to_owned()]),
+            Self::Failed(first) | Self::Unknown { sentence: first, .. } => {
+                Self::Lines(vec![first, sentence.to_owned()])
+            }
             Self::Lines(lines) => Self::Lines([lines, vec![sentence.to_owned()]].concat()),
             Self::Usage(_) | Self::Drift | Self::Unread => self,
         }
@@ -70,7 +81,9 @@ impl Failure {
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Failed(sentence) | Self::Usage(sentence) => f.write_str(sentence),
+            Self::Failed(sentence) | Self::Unknown { sentence, .. } | Self::Usage(sentence) => {
+                f.write_str(sentence)
+            }
             Self::Lines(lines) => f.write_str(&lines.join("; ")),
             Self::Drift => f.write_str("the cluster differs from the files"),
             Self::Unread => f.write_str("nobody reads the output"),
@@ -101,7 +114,14 @@ impl From<Error> for Failure {
                 if *code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION =>
             {
                 let (name, advice) = (code.name(), advice_on(*code));
-                Self::Failed(format!("there is no topic {subject} ({name}){advice}"))
+                let sentence = format!("there is no topic {subject} ({name}){advice}");
+                Self::Unknown { kind: Named::Topic, name: subject.clone(), sentence }
+            }
+            Error::Refused(Refusal { code, subject, .. })
+                if *code == ErrorCode::GROUP_ID_NOT_FOUND =>
+            {
+                let sentence = format!("{error}{}", advice(&error));
+                Self::Unknown { kind: Named::Group, name: subject.clone(), sentence }
             }
             _ => Self::Failed(format!("{error}{}", advice(&error))),
         }

@@ -4,11 +4,15 @@
 //! Only those binaries use this crate. It has no stable API.
 
 #[doc(hidden)]
+pub mod amounts;
+#[doc(hidden)]
 pub mod connect;
 #[doc(hidden)]
 pub mod escape;
 #[doc(hidden)]
 pub mod failure;
+#[doc(hidden)]
+pub mod hint;
 #[doc(hidden)]
 pub mod input;
 #[doc(hidden)]

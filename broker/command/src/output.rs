@@ -91,10 +91,27 @@ impl Table {
         self.rows.push(cells.iter().map(|cell| escape::line(cell)).collect());
     }
 
-    pub fn text(&self) -> String {
+    /// Leaves out the middle of each last cell that would make its line longer than `columns`.
+    pub fn shorten_last_column(&mut self, columns: usize) {
+        const KEPT_MIN: usize = 16;
+        let before: usize = self.widths().iter().rev().skip(1).map(|width| width + 2).sum();
+        let room = columns.saturating_sub(before).max(KEPT_MIN);
+        for cell in self.rows.iter_mut().filter_map(|row| row.last_mut()) {
+            let mut characters = Vec::from_iter(cell.chars());
+            if characters.len() > room {
+                characters.splice(room / 2..characters.len() - (room - 1) / 2, ['…']);
+                *cell = characters.into_iter().collect();
+            }
+        }
+    }
+
+    fn widths(&self) -> Vec<usize> {
         let width = |column: usize| self.rows.iter().map(|row| row[column].chars().count()).max();
-        let widths: Vec<usize> = (0..self.rows[0].len()).filter_map(width).collect();
-        let mut text = String::new();
+        (0..self.rows[0].len()).filter_map(width).collect()
+    }
+
+    pub fn text(&self) -> String {
+        let (widths, mut text) = (self.widths(), String::new());
         for row in &self.rows {
             let mut line = String::new();
             for (cell, width) in row.iter().zip(&widths) {
@@ -121,6 +138,14 @@ mod tests {
         let mut table = Table::new(&["NAME", "N"]);
         table.row(vec!["a-long-name".into(), "1".into()]);
         assert_eq!(table.text(), "NAME         N\na-long-name  1\n");
+    }
+
+    #[test]
+    fn a_long_last_cell_keeps_both_ends() {
+        let mut table = Table::new(&["N", "CLIENT-ID"]);
+        table.row(vec!["1".into(), "billing-0123456789-consumer-7".into()]);
+        table.shorten_last_column(20);
+        assert_eq!(table.text(), "N  CLIENT-ID\n1  billing-…nsumer-7\n");
     }
 
     #[test]

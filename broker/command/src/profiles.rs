@@ -3,6 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use ringlane_properties::did_you_mean;
 use ringlane_reactor::{host_files, read_to_string};
 
 pub const BOOTSTRAP_KEY: &str = "bootstrap.servers";
@@ -35,8 +36,10 @@ pub fn names() -> Result<Vec<String>, String> {
 
 /// Returns the file of a profile that exists.
 pub fn existing(name: &str) -> Result<PathBuf, String> {
-    if !names()?.iter().any(|known| known == name) {
-        return Err(format!("there is no profile {name}; see `ringlane profile list`"));
+    let known = names()?;
+    if !known.iter().any(|known| known == name) {
+        let hint = did_you_mean(name, known.iter().map(String::as_str));
+        return Err(format!("there is no profile {name}; see `ringlane profile list`{hint}"));
     }
     file(name)
 }

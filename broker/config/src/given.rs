@@ -4,7 +4,9 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use ringlane_properties::{HIDDEN, Property, PropertyError, Providers, is_secret, is_sensitive};
+use ringlane_properties::{
+    HIDDEN, Property, PropertyError, Providers, did_you_mean, is_secret, is_sensitive,
+};
 
 use super::aliases::{Alias, StartupValues};
 use super::connections::listener_limit;
@@ -19,7 +21,7 @@ const ARGUMENT: &str = "--set";
 #[derive(Clone, Debug)]
 pub(super) struct Given {
     pub(super) property: Property,
-    /// Why a config provider could not supply the value.
+    /// Why a config provider could not supply the value, or why it is no time or size.
     pub(super) unresolved: Option<PropertyError>,
 }
 
@@ -39,12 +41,15 @@ pub(super) fn parse_argument(argument: &str) -> Result<Property, ConfigError> {
     Ok(Property::new(ARGUMENT, key.trim(), value.trim()))
 }
 
-/// Applies the config providers, and drops their declarations.
+/// Applies the config providers, drops their declarations, and reads units and `~`.
 pub(super) fn resolve(all: Vec<Property>) -> Vec<Given> {
     let providers = Providers::declared_in(&all);
     let settings = all.into_iter().filter(|property| !Providers::is_declaration(&property.key));
     settings
-        .map(|mut property| Given { unresolved: providers.resolve(&mut property).err(), property })
+        .map(|mut property| {
+            let read = providers.resolve(&mut property).and_then(|()| property.interpret());
+            Given { unresolved: read.err(), property }
+        })
         .collect()
 }
 
@@ -165,7 +170,8 @@ pub(super) fn choose(all: Vec<Given>) -> Result<Choice, ConfigError> {
                     Some(reason) => format!("{place}: {key} has no effect: {reason}"),
                     None => {
                         unknown_keys.push(key.clone());
-                        format!("{place}: {key} is no setting of Ringlane; it is ignored")
+                        let hint = did_you_mean(key, other_keys::names());
+                        format!("{place}: {key} is no setting of Ringlane; it is ignored{hint}")
                     }
                 });
                 continue;

@@ -300,7 +300,8 @@ mod tests {
         );
         assert_eq!(
             error("log.roll.hours=soon"),
-            "server.properties:1: log.roll.hours=soon: must be a whole number up to 2562047788015"
+            "server.properties:1: log.roll.hours=soon: must be a number of hours, or a time such as \
+             30s, 10m, 12h or 7d"
         );
     }
 

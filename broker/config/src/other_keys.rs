@@ -1,7 +1,7 @@
 //! What a key of a `server.properties` comes to: a setting, under its own or another name, or nothing. Kafka's settings that
 //! have no meaning here are known, so that a stock file starts with a warning for each line that it loses.
 
-use super::aliases::Alias;
+use super::aliases::{ALIASES, Alias};
 use super::broker::BrokerConfig;
 use super::kafka_only::KafkaOnly;
 use super::security;
@@ -71,6 +71,13 @@ pub(super) fn find(key: &str) -> Option<Known> {
         }
         _ => return None,
     })
+}
+
+/// Returns the names of the broker's settings, with their aliases.
+pub(super) fn names() -> impl Iterator<Item = &'static str> {
+    let secure = security::SECURITY_SETTINGS.iter().map(|row| &row.setting);
+    let settings = BrokerConfig::SETTINGS.iter().chain(secure).map(|setting| setting.name);
+    settings.chain(ALIASES.iter().map(|alias| alias.name))
 }
 
 /// Returns why `key` has no effect, if it is a broker setting of Kafka that Ringlane ignores.

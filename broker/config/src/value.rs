@@ -41,8 +41,9 @@ macro_rules! number {
             const TYPE: Type = $name;
 
             fn parse(text: &str) -> Result<Self, String> {
-                text.parse().map_err(|_| {
-                    format!("must be a whole number from {} to {}", <$type>::MIN, <$type>::MAX)
+                text.parse().map_err(|_| match text.parse::<i128>() {
+                    Ok(_) => format!("must be from {} to {}", <$type>::MIN, <$type>::MAX),
+                    Err(_) => "must be a whole number".to_owned(),
                 })
             }
 

@@ -93,7 +93,7 @@ pub struct Consume {
     /// End after this many records.
     #[arg(long, short = 'n', value_name = "COUNT")]
     max_messages: Option<u64>,
-    /// End behind the records that are there when it starts.
+    /// Exit at the current end of the topic.
     #[arg(long, short = 'e')]
     until_end: bool,
     /// How each record is printed.
@@ -166,7 +166,14 @@ async fn consume(client: Client, mut args: Consume) -> Result<(), Failure> {
     };
     let names = [&[args.topic.to_string()], &args.more[..]].concat();
     let topics = Topics { names, regex: args.regex }.resolve(&client).await?;
+    if !args.quiet {
+        args.from.warn_of_time("--from", &client, &topics).await;
+        if let Some(to) = args.to {
+            to.warn_of_time("--to", &client, &topics).await;
+        }
+    }
     let mut source = Source::open(&client, &topics, &args).await?;
+    let mut hints_at_decode = is_hidden && args.decode.is_none() && !args.quiet;
     let mut outcome = Ok(());
     // `produce --json` would turn aborted records into ones that every consumer reads.
     let mut warns_of_aborts = args.json && args.isolation_level.is_none() && !args.quiet;
@@ -181,6 +188,7 @@ async fn consume(client: Client, mut args: Consume) -> Result<(), Failure> {
                 warns_of_aborts = warns_of_aborts && !warn_of_abort(&fetched);
                 let to = (&mut output, decoder.as_mut());
                 outcome = use_piece(&args, &fetched, &progress, &mut source, to).await;
+                hints_at_decode = hints_at_decode && !decode::hint_at_option(&fetched);
             }
             Ok(None) => break,
             Err(failure) => outcome = Err(failure),

@@ -1,5 +1,6 @@
 //! `ringlane produce`: lines of standard input or whole files become records.
 
+mod creation;
 mod encode;
 mod files;
 mod json;
@@ -25,6 +26,7 @@ use ringlane_client::{Acks, Client, Error, Ledger, Producer, ProducerConfig, Pro
 use ringlane_reactor::{Either, Reactor, race};
 
 use super::consume::format::unescape;
+use creation::Missing;
 use encode::{Encoders, SchemaArgs, encode};
 use line_numbers::LineNumbers;
 use lines::Form;
@@ -70,7 +72,7 @@ pub struct Produce {
     /// A header of each record. May be given more than once.
     #[arg(long = "header", short = 'H', value_name = "KEY=VALUE", value_parser = key_value)]
     headers: Vec<(String, String)>,
-    /// The partition to write to; by key, or spread, if not said.
+    /// The partition to write to [default: chosen by the key].
     #[arg(long, short)]
     partition: Option<i32>,
     /// When a record counts as written: `0` when it is sent, `1` when the leader has it, `all` when all in-sync replicas do.
@@ -143,6 +145,8 @@ struct Sink<'a> {
     /// The longest record: its number from 0, and its bytes.
     longest: Cell<(u64, usize)>,
     interrupted: Cell<bool>,
+    /// The topic, until its creation was told.
+    missing: RefCell<Option<Missing>>,
 }
 
 impl Sink<'_> {
@@ -173,7 +177,10 @@ impl Sink<'_> {
     }
 
     async fn send(&self, record: &ProducerRecord<'_>) -> Result<(), Failure> {
-        let sent = self.producer.send(&self.args.topic, self.args.partition, record).await?;
+        let sent = self.producer.send(&self.args.topic, self.args.partition, record).await;
+        // A record for a partition that the new topic lacks has also created it.
+        self.missing.borrow_mut().take_if(|missing| missing.tell_if_created());
+        let sent = sent?;
         let headers = record.headers.iter().map(|h| h.key.len() + h.value.map_or(0, <[u8]>::len));
         let bytes = record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len);
         let len = bytes + headers.sum::<usize>();
@@ -216,7 +223,8 @@ impl Sink<'_> {
             failed: ledger.failed(),
             longest: self.longest.get(),
         };
-        sent.failure(source.err())
+        let hint = self.missing.borrow().as_ref().map(Missing::hint);
+        sent.failure(source.err()).and(&hint.unwrap_or_default())
     }
 }
 
@@ -262,6 +270,7 @@ async fn produce(client: Client, args: Produce) -> Result<(), Failure> {
     if is_typed && !args.quiet {
         tell("each line that you type becomes a record; Ctrl-D ends");
     }
+    let missing = if args.quiet { None } else { Missing::find(&client, &args.topic).await };
     let sink = Sink {
         args: &args,
         producer: Producer::new(&client, args.producer_config()),
@@ -273,6 +282,7 @@ async fn produce(client: Client, args: Produce) -> Result<(), Failure> {
         lines: RefCell::default(),
         longest: Cell::default(),
         interrupted: Cell::new(false),
+        missing: RefCell::new(missing),
     };
     let source = async {
         if args.files.is_empty() {

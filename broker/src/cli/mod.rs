@@ -3,16 +3,20 @@
 
 use std::process::ExitCode;
 
-use clap::{CommandFactory, Parser, Subcommand};
-use ringlane_cli::escape;
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use ringlane::config::{BrokerConfig, SECURITY_SETTINGS, TopicConfig};
+use ringlane_cli::failure::Failure;
+use ringlane_cli::output::print_line;
+use ringlane_properties::nearest_name;
 
 mod allocator;
+mod arguments;
 mod dev;
 mod linked;
 mod start;
 mod version;
 
-/// An event log that any Kafka client uses unmodified: io_uring, one shard a core, durable by default.
+/// A Kafka-compatible broker.
 #[derive(Parser)]
 #[command(name = "ringlane", version = version::text(), arg_required_else_help = true)]
 struct Cli {
@@ -51,14 +55,35 @@ enum Command {
     Man(ringlane_cli::ManPages),
     #[command(hide = true)]
     KafkaTool(ringlane_cli::KafkaTool),
+    /// Print the version.
+    #[command(hide = true)]
+    Version,
 }
 
-/// A usage error quotes the arguments, so it is taken from a second parse of their escaped forms.
 fn parse() -> Cli {
-    Cli::try_parse().unwrap_or_else(|error| {
-        let escaped = std::env::args_os().map(|argument| escape::line(&argument.to_string_lossy()));
-        Cli::try_parse_from(escaped).err().unwrap_or(error).exit()
-    })
+    let mut matches = arguments::parse(Cli::command);
+    Cli::from_arg_matches_mut(&mut matches).unwrap_or_else(|error| error.exit())
+}
+
+fn topic_settings() -> Vec<&'static str> {
+    TopicConfig::SETTINGS.iter().map(|setting| setting.name).collect()
+}
+
+fn broker_settings() -> Vec<&'static str> {
+    let secure = SECURITY_SETTINGS.iter().map(|row| &row.setting);
+    BrokerConfig::SETTINGS.iter().chain(secure).map(|setting| setting.name).collect()
+}
+
+/// Adds a hint to a broker's refusal of a topic setting. A cluster without topics could not list
+/// their settings, so the names are those of this binary.
+fn with_setting_hint(failure: Failure) -> Failure {
+    let text = failure.to_string();
+    let Some((_, rest)) = text.split_once("Unknown topic config name: ") else { return failure };
+    let typed = rest.split([')', ' ', ';']).next().unwrap_or_default();
+    match nearest_name(typed, topic_settings()) {
+        Some(meant) => failure.and(&format!("did you mean {meant}?")),
+        None => failure,
+    }
 }
 
 /// Parses the arguments and carries them out. Errors are one sentence on standard error; the exit code is 1, or 2 when the
@@ -90,12 +115,15 @@ pub(crate) fn run() -> ExitCode {
         Command::Log(log) => log.run(),
         Command::Tune(tune) => tune.run(),
         Command::Profile(profile) => profile.run(),
-        Command::Completion(completion) => completion.run(Cli::command()),
+        Command::Completion(completion) => {
+            completion.with_settings(topic_settings(), broker_settings()).run(Cli::command())
+        }
         Command::Man(pages) => pages.run(Cli::command()),
         Command::KafkaTool(tool) => tool.run(),
+        Command::Version => print_line(format!("ringlane {}", version::text())),
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => failure.report(),
+        Err(failure) => with_setting_hint(failure).report(),
     }
 }

@@ -19,7 +19,7 @@ use ringlane_reactor::{
     run_shards_with_workers, termination_requested,
 };
 use ringlane_tuning::{Root, numa_node_of};
-use tracing::{info, warn};
+use tracing::{debug, info, warn};
 
 mod checks;
 mod directories;
@@ -32,6 +32,9 @@ mod sources;
 mod supervisors;
 
 use placement::Placement;
+
+/// With no more open files than this, even a broker for this host alone may run out of them.
+const FEW_FILES: u64 = 1024;
 
 /// Run a broker, with its controller in it.
 ///
@@ -54,7 +57,7 @@ pub(crate) struct Start {
     /// The same as FILE.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// One setting; wins over the file. May be given more than once.
+    /// One setting, such as log.retention.ms=7d; wins over the file. May be given more than once.
     #[arg(long = "set", value_name = "KEY=VALUE")]
     settings: Vec<String>,
     /// Show every setting with its default and meaning, and end.
@@ -122,6 +125,8 @@ impl Start {
         // A shell's default limits are enough for a first look, which no other host can reach.
         if !is_local {
             low_limits.drain(..).for_each(|text| warn!("{text}"));
+        } else if open_files_max() > FEW_FILES {
+            low_limits.drain(..).for_each(|text| debug!("{text}"));
         }
         let shard_config = ShardConfig {
             driver: Some(driver),

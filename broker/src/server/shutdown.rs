@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use ringlane_reactor::{Either, race};
 use ringlane_sorted::SortedMap;
-use tracing::info;
+use tracing::{debug, info};
 
 use super::closing::close_logs;
 use super::listeners::stop_listeners;
@@ -110,6 +110,5 @@ async fn report_counters(shard: &Rc<Shard>) {
     }
     let counted: Vec<String> =
         total.iter().map(|(name, value)| format!("{name}={value}")).collect();
-    // The log leaves out events of this name on a terminal.
-    info!(name: "counters", "since the start: {}", counted.join(" "));
+    debug!("since the start: {}", counted.join(" "));
 }

@@ -89,7 +89,7 @@ fn files_become_the_cluster_and_its_export_matches_it() {
     let it = Secured::start();
     assert!(it.admin(1, "apply -f -", FILES, None).contains("RINGLANE_PASSWORD_SHOP_APP"));
     assert!(it.admin(3, "apply -f - --dry-run", FILES, Some("first")).contains("5 changes"));
-    let invalid = FILES.replace("7200000", "2h");
+    let invalid = FILES.replace("7200000", "-2");
     assert!(it.admin(1, "apply -f -", &invalid, Some("first")).contains("nothing was changed"));
     assert!(!it.admin(0, "export", "", None).contains("shop-app"));
 

@@ -1,5 +1,6 @@
 //! The command line against the real broker: what goes in comes out, ends have their exit codes, and errors say what to do.
 
+mod amounts;
 mod apply;
 mod cluster;
 mod copied_settings;
@@ -13,6 +14,7 @@ mod escapes;
 mod exact;
 mod groups;
 mod habits;
+mod hints;
 mod input;
 mod logs;
 mod owner;

@@ -15,6 +15,7 @@ use ringlane_wire::{ErrorCode, Records, frame};
 
 use super::topic_id;
 use crate::support::broker::{Broker, wait_until};
+use crate::support::command::run;
 use crate::support::raw::{Raw, ask};
 
 const MIB: i32 = 1 << 20;
@@ -121,6 +122,7 @@ fn wait_until_written(broker: &Broker, bytes: usize) {
 
 /// What the broker counted, as it says when it stops.
 fn counted(broker: &Broker, counter: &str) -> usize {
+    run(broker, &["broker", "loggers", "--set", "ringlane=DEBUG"]);
     let id = broker.process_id().to_string();
     assert!(Command::new("kill").args(["-TERM", &id]).status().expect("kill").success());
     wait_until("the broker tells its counters", || {

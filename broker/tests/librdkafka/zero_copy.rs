@@ -4,6 +4,7 @@ use rdkafka::Offset;
 
 use crate::support::broker::{Broker, wait_until};
 use crate::support::clients::{TestProducer, create_topic, produce, read, reader, values};
+use crate::support::command::run;
 use rdkafka::producer::BaseRecord;
 
 const RECORDS: usize = 500;
@@ -16,6 +17,7 @@ fn sent() -> Vec<Vec<u8>> {
 
 /// A count that the broker tells when it stops.
 fn stopped(broker: &Broker, counter: &str) -> usize {
+    run(broker, &["broker", "loggers", "--set", "ringlane=DEBUG"]);
     let id = broker.process_id().to_string();
     let killed = std::process::Command::new("kill").args(["-TERM", &id]).status().expect("kill");
     assert!(killed.success());

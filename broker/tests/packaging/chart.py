@@ -170,7 +170,7 @@ def interrupted_roll(release):
 
 
 def invalid_settings(release):
-    for values, error in {r"config.log\.retention\.hours=72h": "72h", r"config.num\.partition=3": "num.partition"}.items():
+    for values, error in {r"config.log\.retention\.hours=72x": "72x", r"config.num\.partition=3": "num.partition"}.items():
         release.apply(values)
         job, hook = release.hook("check")
         assert error in job.run(*hook, fails=True)

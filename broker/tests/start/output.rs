@@ -101,6 +101,17 @@ fn a_low_limit_is_a_warning_only_if_other_hosts_can_connect() {
 }
 
 #[test]
+fn a_first_run_logs_neither_usual_limits_nor_counters() {
+    let directory = Directory::new();
+    let mut launch = Launch::limited(4096, &directory, &arguments(&directory));
+    wait_until("it is ready", || launch.address());
+    signal(launch.process_id(), "TERM");
+    let (_, log) = launch.ended();
+    assert!(log.contains("stopping"), "{log}");
+    assert!(!log.contains("ulimit -n") && !log.contains("since the start"), "{log}");
+}
+
+#[test]
 fn ctrl_c_prints_no_counters_on_a_terminal() {
     let directory = Directory::new();
     let command = format!("exec \"$RINGLANE\" start {}", arguments(&directory).join(" "));

@@ -121,7 +121,7 @@ fn a_check_refuses_what_would_stop_a_start_and_touches_no_data() {
     let check = |more: &[&str]| ringlane(&[&["start", "--check", &data, any_port], more].concat());
     let valid = check(&["--set=num.io.threads=8"]);
     assert!(valid.status.success(), "{}", String::from_utf8_lossy(&valid.stderr));
-    assert_fails(&check(&["--set=log.retention.hours=72h"]), "72h");
+    assert_fails(&check(&["--set=log.retention.hours=72x"]), "72x");
     assert_fails(&check(&["--set=log.retention.hour=72"]), "unknown settings");
     let key_store = format!("--set=ssl.keystore.location={}", directory.path("absent").display());
     assert_fails(&check(&["--set=listeners=SSL://127.0.0.1:0", &key_store]), "absent");

@@ -59,7 +59,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("ringlane-mirror", &["acl", "controller", "client", "sasl", "wire", "batch", "reactor"]),
     (
         "ringlane-command",
-        &["registry", "storage", "http", "client", "transport", "wire", "reactor"],
+        &["registry", "storage", "http", "client", "transport", "properties", "wire", "reactor"],
     ),
     (
         "ringlane-cli",

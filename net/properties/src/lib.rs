@@ -3,16 +3,22 @@
 //! A value remembers where it was given, so that errors can name the line. No `Debug` output and
 //! no error of this crate contains a secret.
 
+mod home;
 mod properties;
 mod property;
 mod providers;
 mod secret;
+mod spelling;
 mod syntax;
+mod units;
 mod url;
 mod utf16;
 
+pub use home::expand_home;
 pub use properties::Properties;
 pub use property::{Property, PropertyError};
 pub use providers::Providers;
 pub use secret::{HIDDEN, Secret, is_secret, is_sensitive};
+pub use spelling::{did_you_mean, nearest_name};
+pub use units::{AmountError, Unit, in_unit_of_setting};
 pub use utf16::Utf16;

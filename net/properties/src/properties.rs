@@ -14,7 +14,7 @@ use crate::secret::Secret;
 pub struct Properties(BTreeMap<String, Property>);
 
 impl Properties {
-    /// Reads a file and applies its config providers. Blocks the thread.
+    /// Reads a file, applies its config providers and expands `~` in its paths. Blocks the thread.
     ///
     /// # Errors
     /// The file is unreadable or malformed, or one of its references cannot be resolved.
@@ -24,6 +24,7 @@ impl Properties {
         let providers = Providers::declared_in(&all);
         let mut properties = Self(all.into_iter().map(|it| (it.key.clone(), it)).collect());
         properties.0.values_mut().try_for_each(|property| providers.resolve(property))?;
+        properties.0.values_mut().for_each(Property::expand_home);
         Ok(properties)
     }
 

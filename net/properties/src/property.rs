@@ -3,7 +3,7 @@
 use std::fmt;
 
 use crate::secret::{HIDDEN, has_secret_setting, is_secret, is_sensitive};
-use crate::{syntax, url};
+use crate::{home, syntax, units, url};
 
 /// A setting that is unreadable or invalid. The text names its place and contains no secret.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -19,7 +19,7 @@ pub struct Property {
     pub key: String,
     /// The value.
     pub value: String,
-    /// The value as it was written, if a config provider has replaced part of it.
+    /// The value as it was written, if part of it was replaced.
     pub(crate) unresolved: Option<String>,
 }
 
@@ -42,6 +42,27 @@ impl Property {
             Self::new(format!("{name}:{}", entry.line), entry.key, entry.value)
         };
         Ok(entries.into_iter().map(placed).collect())
+    }
+
+    /// Reads the value as a person means it: `7d` or `1GiB` in the unit of the setting, and `~` in
+    /// a path. Like config providers, this is only for the operator's own files and arguments.
+    ///
+    /// # Errors
+    /// The setting is a time or a size, and the value is not. The value is then unchanged.
+    pub fn interpret(&mut self) -> Result<(), PropertyError> {
+        self.expand_home();
+        let number = units::in_unit_of_setting(&self.key, &self.value);
+        if let Some(number) = number.map_err(|problem| self.error(problem))? {
+            let written = std::mem::replace(&mut self.value, number.to_string());
+            self.unresolved.get_or_insert(written);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn expand_home(&mut self) {
+        if let Some(paths) = home::expand_setting(&self.key, &self.value) {
+            self.value = paths;
+        }
     }
 
     /// Whether the value must not be shown, because of its key or its content.

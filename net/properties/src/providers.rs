@@ -9,6 +9,7 @@ use std::path::{Component, Path};
 
 use regex::Regex;
 
+use crate::home::expand_home;
 use crate::property::{Property, PropertyError};
 
 const FILE_BYTES_MAX: u64 = 16 << 20;
@@ -115,6 +116,7 @@ impl Providers {
     }
 
     fn read_allowed(&self, provider: &str, path: &Path) -> Result<Vec<u8>, String> {
+        let path = &expand_home(path);
         let allowed = self.setting(provider, "param.allowed.paths").unwrap_or_default();
         let mut roots = allowed.split(',').map(str::trim).filter(|root| !root.is_empty());
         let is_inside = roots.any(|root| path.starts_with(root))

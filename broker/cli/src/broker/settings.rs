@@ -2,8 +2,10 @@
 
 use clap::Args;
 use ringlane_client::{Client, NodeId};
+use ringlane_properties::{did_you_mean, nearest_name};
 use serde_json::Value;
 
+use crate::amounts::convert_settings;
 use crate::configs::Resource;
 use crate::failure::Failure;
 use crate::key_value;
@@ -74,13 +76,18 @@ async fn describe(
 
 impl Config {
     pub(super) async fn run(self, client: &Client) -> Result<(), Failure> {
-        let Self { keys, defaults, scope } = self;
+        let Self { keys, defaults, mut scope } = self;
+        convert_settings(&mut scope.set)?;
         let brokers = selection::brokers(client, scope.broker).await?;
         let asked = if scope.has_changes() { &brokers[..1] } else { &brokers[..] };
         let mut rows = describe(client, asked, |id| Resource::broker(Some(id))).await?;
         // Brokers store unknown keys without an error, so a typo would go unnoticed.
         for key in keys.iter().chain(scope.set.iter().map(|(key, _)| key)) {
             check_known(key, &rows)?;
+        }
+        for key in scope.unset.iter().filter(|key| check_known(key, &rows).is_err()) {
+            let hint = did_you_mean(key, rows.iter().filter_map(|row| row["name"].as_str()));
+            tell(format!("warning: there is no broker setting {key}{hint}"));
         }
         if scope.has_changes() {
             let set = scope.set.iter().map(|(key, _)| key.as_str()).collect();
@@ -107,7 +114,8 @@ fn check_known(key: &str, settings: &[Value]) -> Result<(), Failure> {
         return Ok(());
     }
     let names = settings.iter().filter_map(|row| row["name"].as_str());
-    match names.min_by_key(|name| strsim::levenshtein(name, key)) {
+    let by_edits = || names.clone().min_by_key(|name| strsim::levenshtein(name, key));
+    match nearest_name(key, names.clone()).or_else(by_edits) {
         Some(nearest) if nearest != key => {
             Err(format!("there is no broker setting {key}; the nearest is {nearest}").into())
         }

@@ -11,6 +11,7 @@ use ringlane_client::{Client, Error, manage};
 use serde_json::json;
 
 use super::quorum;
+use crate::amounts::Unit;
 use crate::connect::Connect;
 use crate::failure::Failure;
 use crate::output::{print, print_json, print_line};
@@ -22,10 +23,11 @@ pub(super) enum Command {
     Decommission(Decommission),
     Maintenance(Maintenance),
     Moves(Moves),
+    #[command(name = "set-shard", alias = "set-core")]
     SetCore(SetCore),
 }
 
-/// Even out replicas, leaders and cores, for example after adding a broker.
+/// Even out replicas, leaders and shards, for example after adding a broker.
 ///
 /// The plan follows racks, disk use and the write rates of the next three seconds. The command
 /// shows the progress until the end. The cluster goes on if it is interrupted.
@@ -33,12 +35,12 @@ pub(super) enum Command {
 #[command(after_help = "Examples:
   ringlane cluster rebalance --dry-run
   ringlane cluster rebalance --throttle 100MiB
-  ringlane cluster rebalance --cores             also on a single broker
+  ringlane cluster rebalance --shards            also on a single broker
   ringlane cluster rebalance --disks --throttle 100MiB
   ringlane cluster rebalance --cancel")]
 pub(super) struct Rebalance {
-    /// Only move partitions between the cores of their brokers, which copies no data.
-    #[arg(long)]
+    /// Only move partitions between the shards of their brokers, which copies no data.
+    #[arg(long = "shards", alias = "cores")]
     cores: bool,
     /// Only move logs between the log directories of their brokers: to empty the cordoned ones, to
     /// relieve full ones, and to spread leaders and replicas. --throttle then sets
@@ -115,12 +117,12 @@ pub(super) struct Moves {
     connect: Connect,
 }
 
-/// Give one replica to another core of its broker. No data is copied.
+/// Give one replica to another shard of its broker. No data is copied.
 ///
-/// `rebalance --cores` chooses such moves by load, and may undo this one.
+/// `rebalance --shards` chooses such moves by load, and may undo this one.
 #[derive(Args)]
 #[command(after_help = "Example:
-  ringlane cluster set-core orders 3 --broker 1 --core 0")]
+  ringlane cluster set-shard orders 3 --broker 1 --shard 0")]
 pub(super) struct SetCore {
     /// The topic.
     topic: String,
@@ -129,8 +131,8 @@ pub(super) struct SetCore {
     /// The node.id of the replica's broker.
     #[arg(long, value_name = "ID")]
     broker: i32,
-    /// The core, counted from 0.
-    #[arg(long)]
+    /// The shard, counted from 0.
+    #[arg(long = "shard", alias = "core", value_name = "SHARD")]
     core: u16,
     #[command(flatten)]
     connect: Connect,
@@ -249,7 +251,7 @@ async fn moves(client: Client, rate: Option<i64>, wait: bool, json: bool) -> Res
 async fn set_core(client: Client, call: balance::SetCore) -> Result<(), Failure> {
     manage::call(&client, &call).await.map_err(explain)?;
     let balance::SetCore { topic, partition, broker, core } = call;
-    print_line(format!("{topic}-{partition} is assigned to core {core} of broker {broker}"))
+    print_line(format!("{topic}-{partition} is assigned to shard {core} of broker {broker}"))
 }
 
 /// The balancer's own messages name the cause and the remedy.
@@ -271,19 +273,8 @@ pub(crate) fn parse_rate(text: &str) -> Result<i64, String> {
     if text == "none" {
         return Ok(i64::MAX);
     }
-    let number = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
-    let unit = match &text[number.len()..] {
-        "" | "b" => Some(1),
-        "kb" => Some(1000),
-        "mb" => Some(1_000_000),
-        "gb" => Some(1_000_000_000),
-        "k" | "kib" => Some(1 << 10),
-        "m" | "mib" => Some(1 << 20),
-        "g" | "gib" => Some(1_u32 << 30),
-        _ => None,
-    };
-    let number = number.trim().parse::<f64>().ok().filter(|number| *number >= 0.0);
-    let rate = number.zip(unit).map(|(number, unit)| (number * f64::from(unit)) as i64);
+    let plain = text.trim().parse::<f64>().ok().filter(|rate| rate.is_finite() && *rate >= 0.0);
+    let rate = plain.map(|rate| rate as i64).or(Unit::RATE.convert(&text).ok());
     rate.ok_or_else(|| "expected bytes per second, such as 20MiB or 1GB, or `none`".to_owned())
 }
 

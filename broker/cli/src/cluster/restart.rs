@@ -17,6 +17,7 @@ use super::balance::{explain, watch};
 use super::quorum::{self, Quorum};
 use super::state::State;
 use super::survey;
+use crate::amounts::{Unit, amount};
 use crate::connect::Connect;
 use crate::failure::Failure;
 use crate::output::{Table, list, print, print_line, tell};
@@ -52,7 +53,7 @@ pub(super) struct Restart {
     dead_first: bool,
     /// How long each step may wait, such as a node until it is in sync again, in seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 600)]
-    #[arg(value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
+    #[arg(value_parser = amount::<u64>(Unit::SECONDS, 1..=1_000_000))]
     wait: u64,
     /// Also restart brokers that partitions cannot do without, such as those with one replica.
     /// These are unavailable until their broker is back.

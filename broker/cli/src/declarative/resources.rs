@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ringlane_acl::{Acl, PatternType, Permission, Resource, ResourceType};
+use ringlane_properties::in_unit_of_setting;
 use ringlane_sasl::scram::Hash;
 use serde_json::Value;
 
@@ -189,6 +190,9 @@ impl Reader {
             } else {
                 field.text()?.map(str::to_owned)
             };
+            let number = in_unit_of_setting(key, value.as_deref().unwrap_or_default());
+            let number = number.map_err(|problem| field.error(problem))?;
+            let value = number.map(|number| number.to_string()).or(value);
             topic.config.extend(value.map(|value| (key.to_owned(), value)));
         }
         if mode == Mode::Managed {
@@ -236,7 +240,11 @@ impl Reader {
             user.acls.extend(acls_of(&principal, &rule)?);
         }
         for ((_, key), field) in QUOTAS.iter().zip(quotas.fields(QUOTAS.map(|(field, _)| field))?) {
-            user.quotas.extend(field.positive()?.map(|value: f64| ((*key).to_owned(), value)));
+            let value = match in_unit_of_setting(key, field.text()?.unwrap_or_default()) {
+                Ok(Some(rate @ 1..)) => Some(rate as f64),
+                _ => field.positive()?,
+            };
+            user.quotas.extend(value.map(|value| ((*key).to_owned(), value)));
         }
         let Declared { users, passwords, named, notes, .. } = &mut self.declared;
         if mode != Mode::Managed {

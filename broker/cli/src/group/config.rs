@@ -2,8 +2,10 @@
 
 use clap::Args;
 use ringlane_client::{Admin, Client, ConfigChange, ConfigEntry, ConfigSource};
+use ringlane_properties::did_you_mean;
 use serde_json::json;
 
+use crate::amounts::convert_settings;
 use crate::connect::Connect;
 use crate::failure::Failure;
 use crate::key_value;
@@ -27,14 +29,16 @@ pub(super) struct Config {
     pub(super) connect: Connect,
 }
 
-pub(super) async fn run(client: Client, args: Config) -> Result<(), Failure> {
+pub(super) async fn run(client: Client, mut args: Config) -> Result<(), Failure> {
+    convert_settings(&mut args.set)?;
     let (admin, group) = (Admin::new(&client), &args.group);
     let mut entries = admin.describe_group_configs(group).await?;
     let named: Vec<&String> = args.set.iter().map(|(key, _)| key).chain(&args.unset).collect();
     // The broker accepts the removal of an unknown setting, which would hide a typo.
     if let Some(key) = named.iter().find(|key| !entries.iter().any(|it| it.name == ***key)) {
+        let hint = did_you_mean(key, entries.iter().map(|it| it.name.as_str()));
         return Err(Failure::Usage(format!(
-            "{key} is not a group setting; `ringlane group config {group}` lists them"
+            "{key} is not a group setting; `ringlane group config {group}` lists them{hint}"
         )));
     }
     if !named.is_empty() {

@@ -6,15 +6,15 @@ use ringlane_client::groups::{self, Group, GroupType, Member, Progress};
 use serde_json::json;
 
 use crate::connect::Connect;
-use crate::failure::Failure;
-use crate::output::{Table, list, print, print_json, print_line};
+use crate::failure::{Failure, Named};
+use crate::output::{Table, list, print, print_json, print_line, screen_size};
 
 /// Show a group: its state, and for each partition its offset, its lag and who reads it.
 #[derive(Args, Clone)]
 pub(super) struct Describe {
     /// The group's id.
     group: String,
-    /// Show each member with its partitions or tasks instead.
+    /// Show each member with its id and its partitions or tasks instead.
     #[arg(long)]
     members: bool,
     /// As JSON, with partitions and members.
@@ -25,9 +25,11 @@ pub(super) struct Describe {
 }
 
 pub(super) async fn existing(client: &Client, id: &str) -> Result<Group, Failure> {
-    let missing =
-        || format!("the group {id} does not exist; `ringlane group list` shows the groups");
-    Ok(groups::describe(client, id).await?.ok_or_else(missing)?)
+    groups::describe(client, id).await?.ok_or_else(|| Failure::Unknown {
+        kind: Named::Group,
+        name: id.to_owned(),
+        sentence: format!("the group {id} does not exist; `ringlane group list` shows the groups"),
+    })
 }
 
 pub(super) async fn run(client: Client, args: Describe) -> Result<(), Failure> {
@@ -35,11 +37,8 @@ pub(super) async fn run(client: Client, args: Describe) -> Result<(), Failure> {
     if args.json {
         return print_json(&as_json(&group, &groups::progress(&client, &group).await?));
     }
-    let table = if args.members {
-        members(&group)
-    } else {
-        partitions(&group, &groups::progress(&client, &group).await?)
-    };
+    let rows = if args.members { Vec::new() } else { groups::progress(&client, &group).await? };
+    let table = if args.members { members(&group) } else { partitions(&group, &rows) };
     let count = match group.members.len() {
         1 => "1 member".to_owned(),
         count => format!("{count} members"),
@@ -47,6 +46,9 @@ pub(super) async fn run(client: Client, args: Describe) -> Result<(), Failure> {
     let kind = group.epoch.map(|epoch| format!(", {} group at epoch {epoch}", group.kind));
     let kind = kind.unwrap_or_default();
     print_line(format!("{}, {}, {count}{kind}", group.id, group.state))?;
+    if let Some(lag) = rows.iter().filter_map(|row| row.lag).reduce(i64::saturating_add) {
+        print_line(format!("total lag: {lag}"))?;
+    }
     print(format!("\n{}", table.text()))
 }
 
@@ -69,14 +71,18 @@ fn reader(group: &Group, row: &Progress) -> Option<String> {
 
 fn partitions(group: &Group, rows: &[Progress]) -> Table {
     let offset = if group.kind == GroupType::Share { "START" } else { "COMMITTED" };
-    let mut table =
-        Table::new(&["TOPIC", "PARTITION", offset, "END", "LAG", "MEMBER", "CLIENT-ID"]);
+    let mut table = Table::new(&["TOPIC", "PARTITION", offset, "END", "LAG", "HOST", "CLIENT-ID"]);
     for row in rows {
         let mut cells = vec![row.topic.clone(), row.partition.to_string()];
         cells.extend([row.committed, row.end, row.lag].map(or_dash));
-        cells.push(or_dash(reader(group, row)));
-        cells.push(or_dash(sole_member(group, row).map(|member| &member.client_id)));
+        cells.extend(match sole_member(group, row) {
+            Some(member) => [&member.host, &member.client_id].map(|text| or_dash(Some(text))),
+            None => ["-".to_owned(), or_dash(reader(group, row))],
+        });
         table.row(cells);
+    }
+    if let Some((columns, _)) = screen_size() {
+        table.shorten_last_column(columns);
     }
     table
 }

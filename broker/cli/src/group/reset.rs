@@ -10,8 +10,9 @@ use serde_json::json;
 
 use super::{describe, offsets_file};
 use crate::connect::Connect;
-use crate::failure::Failure;
-use crate::output::{Table, print, print_json, print_line};
+use crate::failure::{Failure, Named};
+use crate::hint;
+use crate::output::{Table, print, print_json, print_line, tell};
 use crate::position::{self, IsolationLevel, Place};
 
 /// Set the offsets of a group that has no members.
@@ -36,7 +37,7 @@ pub(super) struct Reset {
     /// --export` writes them, or from the output of `ringlane group describe --json`.
     #[arg(long, value_name = "FILE", group = "source")]
     from_file: Option<PathBuf>,
-    /// The topic; all that the group has committed in if not said. May be given more than once.
+    /// The topic. May be given more than once [default: all in which the group has committed].
     #[arg(long = "topic", value_name = "TOPIC")]
     topics: Vec<String>,
     /// Only this partition. May be given more than once.
@@ -57,7 +58,13 @@ pub(super) struct Reset {
 
 pub(super) async fn reset(client: Client, args: Reset) -> Result<(), Failure> {
     let group = &args.group;
-    let (kind, members) = match groups::describe(&client, group).await? {
+    let described = groups::describe(&client, group).await?;
+    if described.is_none()
+        && let Some(meant) = hint::nearest(&client, Named::Group, group).await
+    {
+        tell(format!("ringlane: the group {group} does not exist yet; did you mean {meant}?"));
+    }
+    let (kind, members) = match described {
         Some(described) => (described.kind, described.members.len()),
         None if args.share => (GroupType::Share, 0),
         None => (GroupType::Classic, 0),
@@ -100,7 +107,8 @@ async fn positions(
             args.group
         )));
     }
-    let mut moved = Vec::new();
+    let (topics, mut moved) = (Vec::from_iter(topics), Vec::new());
+    to.warn_of_time("--to", client, &topics).await;
     for topic in &topics {
         moved.extend(places(client, args, to, topic).await?);
     }

@@ -8,6 +8,7 @@ use ringlane_client::mirror::{Change, Credentials, Spec, Tiering, TopicStatus};
 use ringlane_client::{Client, Dialer, Properties};
 use ringlane_transport::TlsSource;
 
+use crate::amounts::Unit;
 use crate::cluster::balance::parse_rate;
 use crate::failure::Failure;
 
@@ -239,13 +240,6 @@ async fn credentials(client: &Client, path: &Path) -> Result<Credentials, String
     Ok(Credentials(keys.filter_map(|key| Some((key.into(), inline.get(key)?.into()))).collect()))
 }
 
-fn with_unit(text: &str, units: &[(&str, u64)]) -> Option<u64> {
-    let (digits, unit) =
-        text.split_at(text.find(|it: char| !it.is_ascii_digit()).unwrap_or(text.len()));
-    let (_, factor) = units.iter().find(|(name, _)| name.eq_ignore_ascii_case(unit.trim()))?;
-    digits.parse::<u64>().ok()?.checked_mul(*factor)
-}
-
 fn rate(text: &str) -> Result<u64, String> {
     parse_rate(text).map(|rate| if rate == i64::MAX { 0 } else { rate.unsigned_abs() })
 }
@@ -256,7 +250,6 @@ fn size(text: &str) -> Result<i64, &'static str> {
 }
 
 pub(super) fn millis(text: &str) -> Result<i64, &'static str> {
-    let units = [("ms", 1), ("s", 1000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)];
-    let millis = with_unit(text, &units).and_then(|millis| i64::try_from(millis).ok());
+    let millis = Unit::MS.convert(text).ok();
     millis.filter(|millis| *millis > 0).ok_or("expected a time such as 30s, 10m, 1h or 1d")
 }

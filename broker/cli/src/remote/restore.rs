@@ -9,6 +9,7 @@ use ringlane_client::remote::{self, ListTopics, Restored, TakeOver};
 use ringlane_client::{Client, ClientConfig, manage};
 use serde_json::json;
 
+use crate::amounts::convert_settings;
 use crate::connect::Connect;
 use crate::failure::Failure;
 use crate::output::{Table, print, print_json, tell};
@@ -58,7 +59,8 @@ fn setting(text: &str) -> Result<(String, String), &'static str> {
 }
 
 impl Restore {
-    pub(super) fn run(self) -> Result<(), Failure> {
+    pub(super) fn run(mut self) -> Result<(), Failure> {
+        convert_settings(&mut self.configs)?;
         let timeout = self.connect.timeout();
         // A request waits for the store, so repeating it would only start that wait again.
         let patient = move |config: &mut ClientConfig| config.request_timeout = timeout;

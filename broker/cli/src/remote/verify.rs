@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 
 use clap::Args;
-use ringlane_properties::{HIDDEN, is_sensitive};
+use ringlane_properties::{HIDDEN, expand_home, is_sensitive};
 use ringlane_reactor::{Reactor, ShardConfig, run_shards};
 use ringlane_remote::verify::{self, Depth, Report};
 use ringlane_remote::{Cache, CacheConfig, Error, Location, Store, StoreConfig, catalog, owner};
@@ -75,13 +75,11 @@ impl Verify {
             settings.push(format!("ringlane.remote.url={name}"));
             broker.store_config(None, &settings)
         } else {
-            let content =
-                crate::input::read_file(Path::new(name), FILE_BYTES_MAX).map_err(|error| {
-                    let name = if is_sensitive("", name) { HIDDEN } else { name };
-                    format!(
-                        "cannot read {name}: {error}; a store's URL begins with s3:// or file://"
-                    )
-                })?;
+            let path = expand_home(Path::new(name));
+            let content = crate::input::read_file(&path, FILE_BYTES_MAX).map_err(|error| {
+                let name = if is_sensitive("", name) { HIDDEN } else { name };
+                format!("cannot read {name}: {error}; a store's URL begins with s3:// or file://")
+            })?;
             broker.store_config(Some((name, &content)), &settings)
         };
         loaded?.ok_or(format!("{name} does not set ringlane.remote.url"))

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use ringlane_client::route::{self, Target};
-use ringlane_client::{Client, Error, OffsetAt, Position};
+use ringlane_client::{Admin, Client, ConfigResource, Error, OffsetAt, Position};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::DeleteRecordsRequest;
 use ringlane_wire::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};
@@ -56,8 +56,14 @@ struct Trim {
 pub(super) async fn run(client: Client, args: DeleteRecords) -> Result<(), Failure> {
     // All offsets are checked before the first record is deleted.
     let mut trims = Vec::new();
-    for topic in args.topics.resolve(&client).await? {
-        trims.extend(plan(&client, &topic, &args).await?);
+    let topics = args.topics.resolve_for_change(&client).await?;
+    args.before.warn_of_time("--before", &client, &topics).await;
+    for topic in &topics {
+        let planned = plan(&client, topic, &args).await?;
+        if planned.iter().any(|trim| trim.new_start > trim.old_start) {
+            check_policy(&client, topic).await?;
+        }
+        trims.extend(planned);
     }
     let (mut rows, mut outcome) = (Vec::new(), Ok(()));
     for trim in &trims {
@@ -77,6 +83,22 @@ pub(super) async fn run(client: Client, args: DeleteRecords) -> Result<(), Failu
         tell("dry run: nothing was deleted");
     }
     Ok(outcome?)
+}
+
+/// The broker's refusal names no reason. Without the permission to see settings, it still decides.
+async fn check_policy(client: &Client, topic: &str) -> Result<(), Failure> {
+    let resource = ConfigResource::Topic(topic.to_owned());
+    let settings = Admin::new(client).describe_configs(&resource).await.unwrap_or_default();
+    let policy =
+        settings.into_iter().find(|it| it.name == "cleanup.policy").and_then(|it| it.value);
+    if policy.is_some_and(|policy| policy.contains("compact") && !policy.contains("delete")) {
+        return Err(Failure::Failed(format!(
+            "{topic} has cleanup.policy=compact, which forbids this (POLICY_VIOLATION), so nothing \
+             was deleted; `ringlane topic alter {topic} --set cleanup.policy=compact,delete` \
+             allows it, but also lets retention delete old records"
+        )));
+    }
+    Ok(())
 }
 
 async fn plan(client: &Client, topic: &str, args: &DeleteRecords) -> Result<Vec<Trim>, Failure> {

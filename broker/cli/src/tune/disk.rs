@@ -12,6 +12,7 @@ use ringlane_tuning::disk::{
 };
 use ringlane_tuning::{Machine, Root, Topology};
 
+use crate::amounts::{Unit, amount};
 use crate::failure::Failure;
 use crate::output::{overwrite_line, print, print_json};
 use crate::owner;
@@ -26,10 +27,12 @@ pub(super) struct Disk {
     /// The data directory (log.dirs); made when missing.
     dir: PathBuf,
     /// How long to measure, in seconds.
-    #[arg(long, value_name = "SECONDS", default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..=600))]
+    #[arg(long, value_name = "SECONDS", default_value_t = 20)]
+    #[arg(value_parser = amount::<u64>(Unit::SECONDS, 1..=600))]
     seconds: u64,
     /// How much space to use while measuring, in MiB. Never more than a quarter of what is free.
-    #[arg(long, value_name = "MIB", default_value_t = 256, value_parser = clap::value_parser!(u64).range(16..=1_048_576))]
+    #[arg(long, value_name = "MIB", default_value_t = 256)]
+    #[arg(value_parser = amount::<u64>(Unit::MIB, 16..=1_048_576))]
     mib: u64,
     /// The shards that the broker will run (ringlane.shards), if not one on each core that this process may use.
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..=1024))]

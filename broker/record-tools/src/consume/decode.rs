@@ -13,7 +13,7 @@ use ringlane_reactor::Reactor;
 use ringlane_registry::cache::{Cached, SchemaCache};
 use ringlane_registry::client::Client;
 use ringlane_schemas::LogicalTypes;
-use ringlane_schemas::framing::{KEY_HEADER, SchemaId, VALUE_HEADER, unframe};
+use ringlane_schemas::framing::{KEY_HEADER, SchemaId, VALUE_HEADER, split, unframe};
 
 const WARNINGS_MAX: u64 = 10;
 
@@ -56,6 +56,23 @@ impl Decoded {
             headers: record.headers.clone(),
         }
     }
+}
+
+/// Points to --decode if a value in `fetched` seems to name a schema, and returns whether it did.
+pub(super) fn hint_at_option(fetched: &Fetched) -> bool {
+    let mut has_schema = false;
+    // An unreadable batch is reported where its records are written.
+    let _ = fetched.for_each_while(|record| {
+        // A small number in eight bytes also begins with a zero byte, but has the id 0.
+        has_schema = matches!(record.value.and_then(split), Some((SchemaId::Id(1..), _)))
+            || record.headers.clone().any(|header| header.key == VALUE_HEADER.as_bytes());
+        !has_schema
+    });
+    if has_schema {
+        let topic = &fetched.topic;
+        tell(format!("ringlane: values of {topic} seem to have a schema; --decode prints JSON"));
+    }
+    has_schema
 }
 
 pub(super) struct Decoder {

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use ringlane_cli::amounts::{Unit, amount};
 use ringlane_cli::connect::run_on_shard;
 use ringlane_cli::failure::Failure;
 use ringlane_cli::output::print_line;
@@ -29,6 +30,7 @@ pub(crate) struct Index {
     all: bool,
     /// Bytes of batches between two entries, as index.interval.bytes of the topic.
     #[arg(long, value_name = "BYTES", default_value_t = 4096, requires = "rebuild")]
+    #[arg(value_parser = amount::<u32>(Unit::BYTES, 0..=u32::MAX.into()))]
     interval_bytes: u32,
 }
 

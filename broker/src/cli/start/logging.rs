@@ -25,17 +25,6 @@ impl<S: Subscriber> Layer<S> for RateLimit {
     }
 }
 
-/// Keeps the counters of a shutdown off a terminal. They are for programs, and fill the screen.
-struct Brevity {
-    is_terminal: bool,
-}
-
-impl<S: Subscriber> Layer<S> for Brevity {
-    fn event_enabled(&self, event: &Event<'_>, _: Context<'_, S>) -> bool {
-        !self.is_terminal || event.metadata().name() != "counters"
-    }
-}
-
 /// Escapes the control characters in messages and fields, where clients' names appear.
 struct EscapedFields;
 
@@ -87,8 +76,7 @@ pub(super) fn log_to_stderr() -> Result<(LogEnd, LogFilter), String> {
     };
     let (filter, writing) = reload::Layer::new(filter);
     let reading = writing.clone();
-    let brevity = Brevity { is_terminal: io::stderr().is_terminal() };
-    tracing_subscriber::registry().with(lines).with(filter).with(limit).with(brevity).init();
+    tracing_subscriber::registry().with(lines).with(filter).with(limit).init();
     let read = move || reading.with_current(EnvFilter::to_string).unwrap_or_default();
     let write = move |directives: &str| {
         let filter = EnvFilter::try_new(directives).map_err(|error| error.to_string())?;

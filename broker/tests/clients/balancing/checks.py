@@ -32,7 +32,7 @@ def mistakes() -> None:
     expect("maintenance 9", "Broker 9 is not registered", 1)
     expect("rebalance --throttle fast", "such as 20MiB", 2)
     cores = len(status()["brokers"][0]["core_replicas"])
-    expect(f"set-core orders 0 --broker 1 --core {cores}", f"has the cores 0 to {cores - 1}", 1)
+    expect(f"set-core orders 0 --broker 1 --core {cores}", f"has the shards 0 to {cores - 1}", 1)
     expect("rebalance --disks --cores", "cannot be used with", 2)
 
 

@@ -29,7 +29,7 @@ pub(super) fn remarks(blocked: &[Blocked], notes: &[String]) -> String {
 
 pub(super) fn plan(plan: &Plan, throttle: Option<u64>) -> String {
     let mut text = section(&["PARTITION", "FROM", "TO", "REASON", "SIZE"], &plan.moves, move_cells);
-    text += &section(&["PARTITION", "BROKER", "CORE", "WRITTEN/S"], &plan.core_moves, |it| {
+    text += &section(&["PARTITION", "BROKER", "SHARD", "WRITTEN/S"], &plan.core_moves, |it| {
         let name = format!("{}-{}", it.topic, it.partition);
         let cores = format!("{} -> {}", it.from, it.to);
         vec![name, it.broker.to_string(), cores, size(it.bytes_per_second)]
@@ -40,7 +40,9 @@ pub(super) fn plan(plan: &Plan, throttle: Option<u64>) -> String {
     let bytes = size(plan.moves.iter().map(|it| it.size_bytes).sum::<u64>());
     let time = least_time(plan, throttle).unwrap_or_default();
     let (moves, core_moves) = (plan.moves.len(), plan.core_moves.len());
-    format!("{text}dry run: {moves} to move, {core_moves} to change cores, {bytes} to copy{time}\n")
+    format!(
+        "{text}dry run: {moves} to move, {core_moves} to change shards, {bytes} to copy{time}\n"
+    )
 }
 
 pub(super) fn change(before: String, after: String) -> String {
@@ -94,7 +96,7 @@ fn broker_cells(it: &BrokerStatus) -> Vec<String> {
 }
 
 pub(super) fn tables(status: &Status) -> String {
-    let head = ["BROKER", "RACK", "STATE", "REPLICAS", "LEADERS", "SIZE", "DISK", "BY CORE"];
+    let head = ["BROKER", "RACK", "STATE", "REPLICAS", "LEADERS", "SIZE", "DISK", "BY SHARD"];
     let mut text = section(&head, &status.brokers, broker_cells);
     let head = ["PARTITION", "FROM", "TO", "REASON", "SIZE", "COPIED", "STUCK"];
     text += &section(&head, &status.moves, |it| {
@@ -130,5 +132,5 @@ pub(super) fn progress(status: &Status) -> String {
 
 pub(super) fn completed(status: &Status) -> String {
     let (moves, core_moves) = (status.completed_moves, status.completed_core_moves);
-    format!("the rebalance has ended: {moves} moved, {core_moves} changed cores")
+    format!("the rebalance has ended: {moves} moved, {core_moves} changed shards")
 }

@@ -1,0 +1,238 @@
+//! Times and sizes as people write them, such as `7d` and `1GiB`, in the unit of a setting.
+//!
+//! Only files and arguments are read in this way. Kafka's protocol has plain numbers.
+
+const SECOND_US: u64 = 1_000_000;
+
+/// The microseconds in each unit of time.
+const TIMES: [(&[&str], u64); 7] = [
+    (&["us", "µs"], 1),
+    (&["ms", "msec", "millis", "millisecond", "milliseconds"], 1000),
+    (&["s", "sec", "secs", "second", "seconds"], SECOND_US),
+    (&["m", "min", "mins", "minute", "minutes"], 60 * SECOND_US),
+    (&["h", "hr", "hrs", "hour", "hours"], 3600 * SECOND_US),
+    (&["d", "day", "days"], 86_400 * SECOND_US),
+    (&["w", "week", "weeks"], 7 * 86_400 * SECOND_US),
+];
+
+/// What a number counts.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Unit {
+    dimension: Dimension,
+    /// In microseconds or in bytes.
+    factor: u64,
+    name: &'static str,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Dimension {
+    Time,
+    Size,
+    Rate,
+}
+
+/// Why a text is no amount of a unit. The message completes "the value …".
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum AmountError {
+    /// It is not a number with a fitting unit.
+    #[error("must be a number of {}, or {}", .0.name, .0.examples())]
+    Malformed(Unit),
+    /// It is a time that the unit cannot express, such as `90m` in hours.
+    #[error("must be a whole number of {}", .0.name)]
+    Fractional(Unit),
+    /// It does not fit into 63 bits.
+    #[error("is too large")]
+    TooLarge,
+}
+
+impl Unit {
+    /// Microseconds.
+    pub const US: Self = Self::time(1, "microseconds");
+    /// Milliseconds.
+    pub const MS: Self = Self::time(1000, "milliseconds");
+    /// Seconds.
+    pub const SECONDS: Self = Self::time(SECOND_US, "seconds");
+    /// Minutes.
+    pub const MINUTES: Self = Self::time(60 * SECOND_US, "minutes");
+    /// Hours.
+    pub const HOURS: Self = Self::time(3600 * SECOND_US, "hours");
+    /// Days.
+    pub const DAYS: Self = Self::time(86_400 * SECOND_US, "days");
+    /// Bytes.
+    pub const BYTES: Self = Self { dimension: Dimension::Size, factor: 1, name: "bytes" };
+    /// Mebibytes.
+    pub const MIB: Self = Self { dimension: Dimension::Size, factor: 1 << 20, name: "MiB" };
+    /// Bytes per second.
+    pub const RATE: Self = Self { dimension: Dimension::Rate, factor: 1, name: "bytes per second" };
+
+    const fn time(factor: u64, name: &'static str) -> Self {
+        Self { dimension: Dimension::Time, factor, name }
+    }
+
+    /// Returns the unit that the name of a setting or a quota implies.
+    pub fn of_setting(key: &str) -> Option<Self> {
+        let suffixes = [
+            (".us", Self::US),
+            (".ms", Self::MS),
+            (".seconds", Self::SECONDS),
+            (".minutes", Self::MINUTES),
+            (".hours", Self::HOURS),
+            (".bytes", Self::BYTES),
+            (".buffer.size", Self::BYTES),
+            (".receive.size", Self::BYTES),
+            (".bytes.per.second", Self::RATE),
+            (".throttled.rate", Self::RATE),
+            ("_byte_rate", Self::RATE),
+        ];
+        let key = key.trim().to_ascii_lowercase();
+        suffixes.into_iter().find(|(suffix, _)| key.ends_with(suffix)).map(|(_, unit)| unit)
+    }
+
+    /// Converts an amount that names its own unit. A time may have several parts, as `1h30m` has.
+    /// A size is rounded down.
+    ///
+    /// # Errors
+    /// The text is no such amount. That includes a plain or a negative number.
+    pub fn convert(self, text: &str) -> Result<i64, AmountError> {
+        let (malformed, is_time) =
+            (AmountError::Malformed(self), self.dimension == Dimension::Time);
+        let mut rest = text.trim();
+        if self.dimension == Dimension::Rate {
+            rest = rest.strip_suffix("/s").unwrap_or(rest);
+        }
+        let mut total = 0u128;
+        loop {
+            let (number, after) = split_while(rest, |it| it.is_ascii_digit() || it == '.');
+            let (name, after) = split_while(after.trim_start(), char::is_alphabetic);
+            let factor = if is_time { time_factor(name) } else { size_factor(name) };
+            let (digits, scale) = decimal(number).ok_or(malformed)?;
+            let scaled = digits.saturating_mul(factor.ok_or(malformed)?.into());
+            total = total.saturating_add(scaled / scale);
+            rest = after.trim_start();
+            match (rest.is_empty(), is_time) {
+                (true, _) => break,
+                (false, true) => {}
+                (false, false) => return Err(malformed),
+            }
+        }
+        let factor = u128::from(self.factor);
+        let amount = i64::try_from(total / factor).map_err(|_| AmountError::TooLarge)?;
+        if is_time && !total.is_multiple_of(factor) {
+            return Err(AmountError::Fractional(self));
+        }
+        Ok(amount)
+    }
+
+    fn examples(self) -> &'static str {
+        match self.dimension {
+            Dimension::Time => "a time such as 30s, 10m, 12h or 7d",
+            Dimension::Size => "a size such as 500MB or 1GiB",
+            Dimension::Rate => "a rate such as 20MiB or 1GB/s",
+        }
+    }
+}
+
+/// Returns the number that `value` means for the setting `key`, if it has a unit. A plain number,
+/// an empty value and a reference to a config provider are left to whoever checks the setting.
+///
+/// # Errors
+/// The setting is a time or a size, and `value` is not.
+pub fn in_unit_of_setting(key: &str, value: &str) -> Result<Option<i64>, AmountError> {
+    let value = value.trim();
+    let is_plain = value.is_empty() || value.parse::<f64>().is_ok() || value.contains("${");
+    Unit::of_setting(key).filter(|_| !is_plain).map(|unit| unit.convert(value)).transpose()
+}
+
+fn split_while(text: &str, belongs: fn(char) -> bool) -> (&str, &str) {
+    text.split_at(text.find(|it| !belongs(it)).unwrap_or(text.len()))
+}
+
+/// Returns the digits of a number, and the power of ten to divide them by.
+fn decimal(number: &str) -> Option<(u128, u128)> {
+    const DECIMALS_MAX: usize = 18;
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    let digits = format!("{whole}{fraction}").parse().ok()?;
+    (fraction.len() <= DECIMALS_MAX).then(|| (digits, 10u128.pow(fraction.len() as u32)))
+}
+
+fn time_factor(name: &str) -> Option<u64> {
+    // Whoever means a month must not get a minute, least of all as a retention time.
+    let name = Some(name).filter(|name| *name != "M")?.to_lowercase();
+    TIMES.iter().find(|(names, _)| names.contains(&name.as_str())).map(|(_, factor)| *factor)
+}
+
+/// `kB` is 1,000 bytes. `KiB`, `Ki` and `K` are 1,024.
+fn size_factor(name: &str) -> Option<u64> {
+    let name = name.to_ascii_lowercase();
+    if ["b", "byte", "bytes"].contains(&name.as_str()) {
+        return Some(1);
+    }
+    let (prefix, rest) = name.split_at_checked(1)?;
+    let power = "kmgtp".find(prefix)? as u32 + 1;
+    match rest {
+        "b" => Some(1000u64.pow(power)),
+        "" | "i" | "ib" => Some(1024u64.pow(power)),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_amount_is_converted_to_the_unit_of_its_setting() {
+        for (key, value, number) in [
+            ("retention.ms", "7d", 604_800_000),
+            ("retention.ms", " 7 Days ", 604_800_000),
+            ("retention.ms", "1h30m", 5_400_000),
+            ("retention.ms", "1.5h", 5_400_000),
+            ("retention.ms", "250ms", 250),
+            ("log.retention.hours", "2w", 336),
+            ("offsets.retention.minutes", "12h", 720),
+            ("quota.window.size.seconds", "1m", 60),
+            ("ringlane.spin.us", "0.05ms", 50),
+            ("retention.bytes", "1GiB", 1 << 30),
+            ("retention.bytes", "500MB", 500_000_000),
+            ("RETENTION.BYTES", "2Ti", 2 << 40),
+            ("segment.bytes", "1m", 1 << 20),
+            ("segment.bytes", "1.1KiB", 1126),
+            ("log.cleaner.dedupe.buffer.size", "64M", 64 << 20),
+            ("leader.replication.throttled.rate", "20 MiB/s", 20 << 20),
+            ("producer_byte_rate", "10MB", 10_000_000),
+        ] {
+            assert_eq!(in_unit_of_setting(key, value), Ok(Some(number)), "{key}={value}");
+        }
+    }
+
+    #[test]
+    fn plain_numbers_and_other_settings_stay() {
+        for (key, value) in [
+            ("retention.ms", "-1"),
+            ("retention.ms", ""),
+            ("retention.ms", "${env:KEEP}"),
+            ("log.cleaner.io.max.bytes.per.second", "1.7976931348623157E308"),
+            ("group.max.size", "1k"),
+            ("broker.rack", "1d"),
+        ] {
+            assert_eq!(in_unit_of_setting(key, value), Ok(None), "{key}={value}");
+        }
+    }
+
+    #[test]
+    fn nothing_is_guessed() {
+        for text in ["soon", "d", "5", "-1d", "1M", "1y", "1GiB", "1h30", "1.2.3s", "1,5h", "1s/s"]
+        {
+            assert_eq!(Unit::MS.convert(text), Err(AmountError::Malformed(Unit::MS)), "{text}");
+        }
+        for text in ["7d", "1G1M", "5Mbit", "1MB/s", "1µ"] {
+            let malformed = AmountError::Malformed(Unit::BYTES);
+            assert_eq!(Unit::BYTES.convert(text), Err(malformed), "{text}");
+        }
+        assert_eq!(Unit::HOURS.convert("90m"), Err(AmountError::Fractional(Unit::HOURS)));
+        assert_eq!(Unit::BYTES.convert("8192PiB"), Err(AmountError::TooLarge));
+        let huge = format!("{}w", "9".repeat(38));
+        assert_eq!(Unit::MS.convert(&huge), Err(AmountError::TooLarge));
+    }
+}

@@ -81,9 +81,10 @@ const SUBJECTS: &[(&str, &str)] = &[
 const SELF_TUNING: &str = "Chosen by the broker";
 
 /// Settings that operators need not change. They stay accepted.
-const SELF_TUNED: [&str; 9] = [
+const SELF_TUNED: [&str; 10] = [
     "ringlane.journal.auto.size",
     "ringlane.journal.bypass.auto",
+    "ringlane.journal.checkpoint.base.bytes",
     "ringlane.journal.group.bytes",
     "ringlane.journal.pacing.enable",
     "ringlane.log.buffer.bytes",

@@ -285,6 +285,8 @@ pub struct IoConfig {
     pub avoids_blocking: bool,
     /// The journal starts with one file, and gets the others when it needs them.
     pub grows_journal: bool,
+    /// The journal's files get their blocks when groups are written, and are not filled with zeros.
+    pub keeps_journal_sparse: bool,
     /// Without logs, the journal is not opened until the first one arrives.
     pub defers_journal: bool,
     /// Appends fail when less than this is free, or a fortieth of the file system if that is less.
@@ -294,4 +296,6 @@ pub struct IoConfig {
     pub journal_files_max: u32,
     /// After a reader has missed it, the cache of directly written batches may grow to this size.
     pub direct_cache_bytes_max: u64,
+    /// From this many unchanged bytes on, checkpoints keep them in a base file. 0: never.
+    pub checkpoint_base_bytes: u64,
 }

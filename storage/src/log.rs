@@ -168,7 +168,11 @@ impl Log {
 
     /// Dates the next batches by `ages`, until one comes that they do not describe.
     pub fn date_copies(&self, ages: Option<ProducerAges>) {
-        self.0.state.borrow_mut().copied_ages = ages.map(Box::new);
+        match (&mut self.0.state.borrow_mut().copied_ages, ages) {
+            // A mirror calls this for each batch.
+            (Some(known), Some(ages)) => **known = ages,
+            (known, ages) => *known = ages.map(Box::new),
+        }
     }
 
     /// Returns the last timestamp of the open transaction that has been idle for longest.

@@ -3,6 +3,7 @@
 //! behind it. Transactions are followed here, too.
 
 pub(crate) mod ages;
+pub(crate) mod pages;
 mod transactions;
 pub(crate) mod verification;
 
@@ -13,6 +14,7 @@ use ringlane_batch::{
 };
 
 use crate::types::{AbortedTransaction, OpenTransaction, TransactionVersion};
+use pages::Pages;
 use transactions::Transactions;
 use verification::{Pending, Verification, VerificationGuard};
 
@@ -164,12 +166,14 @@ pub(crate) struct ProducerState {
     pub(crate) producers: BTreeMap<ProducerId, Box<Producer>>,
     /// `None` in a log without any.
     transactions: Option<Box<Transactions>>,
+    /// `None` in a log with few producers.
+    pages: Option<Box<Pages>>,
 }
 
 impl ProducerState {
     /// Returns the state of a log with these producers.
     pub(crate) fn of(producers: BTreeMap<ProducerId, Box<Producer>>) -> Self {
-        let mut state = Self { producers, transactions: None };
+        let mut state = Self { producers, transactions: None, pages: None };
         for (id, producer) in &state.producers {
             if let Some(first) = producer.transaction_start {
                 state.transactions.get_or_insert_default().begin(first, *id);
@@ -287,6 +291,7 @@ impl ProducerState {
             return;
         }
         let id = batch.producer_id();
+        self.drop_page_of(id);
         let producer = self.producers.entry(id).or_insert_with(|| Box::new(Producer::NEW));
         let has_bumped_epoch =
             ![ProducerEpoch::NONE, batch.producer_epoch()].contains(&producer.epoch);
@@ -407,7 +412,7 @@ impl ProducerState {
             transactions.verifications.expire(now_ms, expiration_ms);
         }
         self.transactions.take_if(|transactions| transactions.is_empty());
-        self.producers.retain(|_, producer| !producer.is_expired(now_ms, expiration_ms));
+        self.remove_expired(now_ms, expiration_ms);
     }
 
     /// Returns the epoch of each producer and where its last batch ends. `None` when only a marker

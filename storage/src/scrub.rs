@@ -48,6 +48,7 @@ impl Scrubber {
     }
 
     /// Passes over the logs that `logs` returns, for ever. Calls `passed` after each log.
+    #[deprecated = "it forgets its position at a restart: use `scrub_from`"]
     pub async fn run(&self, logs: impl Fn() -> Vec<Log>, passed: impl Fn(ScrubReport)) {
         loop {
             let began = self.reactor.now();

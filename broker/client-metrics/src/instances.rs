@@ -11,8 +11,7 @@ use super::{Value, Wanted};
 /// A client that is silent for three intervals is forgotten, but not before this time.
 const SILENCE_MIN: Duration = Duration::from_secs(60);
 
-/// A shard keeps at most this many clients, and this many bytes of their ids and values. Beyond
-/// that, the clients that were silent for longest are forgotten.
+/// The default limits.
 const INSTANCES_MAX: usize = 10_000;
 pub(super) const BYTES_MAX: usize = 32 << 20;
 
@@ -46,10 +45,20 @@ impl Instance {
 }
 
 /// The client instances of one shard.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Instances {
     all: BTreeMap<Uuid, Instance>,
     bytes: usize,
+    instances_max: usize,
+    bytes_max: usize,
+    /// The most bytes that were needed before an eviction, since the last sample.
+    bytes_peak: usize,
+}
+
+impl Default for Instances {
+    fn default() -> Self {
+        Self::with_limits(INSTANCES_MAX, BYTES_MAX)
+    }
 }
 
 fn is_due(since: Option<Instant>, interval: Duration, now: Instant) -> bool {
@@ -57,6 +66,23 @@ fn is_due(since: Option<Instant>, interval: Duration, now: Instant) -> bool {
 }
 
 impl Instances {
+    /// Keeps at most `instances_max` clients, and `bytes_max` of their ids and values. Beyond that,
+    /// the clients that were silent for longest are forgotten.
+    pub fn with_limits(instances_max: usize, bytes_max: usize) -> Self {
+        Self { all: BTreeMap::new(), bytes: 0, instances_max, bytes_max, bytes_peak: 0 }
+    }
+
+    /// Forgets the silent clients, and returns the number of the others.
+    pub fn count(&mut self, now: Instant) -> usize {
+        self.forget_silent(now);
+        self.all.len()
+    }
+
+    /// Returns the most bytes that the clients have needed since the last call.
+    pub fn take_bytes_peak(&mut self) -> usize {
+        self.bytes.max(std::mem::take(&mut self.bytes_peak))
+    }
+
     /// Returns the instance, which begins anew when something else is wanted of it.
     fn take_up(
         &mut self,
@@ -150,7 +176,10 @@ impl Instances {
 
     fn insert(&mut self, id: Uuid, instance: Instance) {
         self.bytes += instance.bytes();
-        while !self.all.is_empty() && (self.bytes > BYTES_MAX || self.all.len() >= INSTANCES_MAX) {
+        self.bytes_peak = self.bytes_peak.max(self.bytes);
+        while !self.all.is_empty()
+            && (self.bytes > self.bytes_max || self.all.len() >= self.instances_max)
+        {
             self.remove_most_silent();
         }
         self.all.insert(id, instance);

@@ -278,6 +278,12 @@ settings! {
     fixed journal_max_bytes: i64 = 1024 * MIB as i64, "ringlane.journal.max.bytes", within(0, i64::MAX),
         "With ringlane.journal.auto.size on a fast drive: the size to which a shard's journal may \
          grow, so that checkpoints are two seconds apart.";
+    fixed checkpoint_base_bytes: i32 = 256 << 10, "ringlane.journal.checkpoint.base.bytes", within(0, i32::MAX),
+        "Once a shard's checkpoint repeats this many unchanged bytes, they move to a file of their \
+         own. 0 writes everything each time.";
+    fixed journal_preallocate: bool = true, "ringlane.journal.preallocate", any,
+        "Reserves each journal file and fills it with zeros. If false, a file takes space as it is \
+         written: its first commits are slower, and a full disk can take the directory offline.";
     fixed journal_pacing: bool = true, "ringlane.journal.pacing.enable", any,
         "Spaces small concurrent commits so that they keep a disk at most half busy.";
     fixed disk_timeout_ms: i32 = 2000, "ringlane.disk.timeout.ms", within(0, i32::MAX),
@@ -440,6 +446,10 @@ settings! {
         "Length of each sample window for controller_mutation_rate.";
     fixed telemetry_max_bytes: i32 = MIB, "telemetry.max.bytes", within(1, 64 * MIB),
         "Maximum size of the client metrics in one PushTelemetry request (KIP-714).";
+    fixed telemetry_clients_max: i32 = 10_000, "ringlane.metrics.max.clients", within(1, i32::MAX),
+        "Maximum number of clients whose pushed metrics a shard keeps.";
+    fixed telemetry_kept_bytes_max: i32 = 32 * MIB, "ringlane.metrics.max.client.bytes", within(1, i32::MAX),
+        "Maximum size of the pushed metrics that a shard keeps of all its clients.";
     fixed socket_listen_backlog_size: i32 = 1024, "socket.listen.backlog.size", within(1, i32::MAX),
         "Maximum connections waiting to be accepted, per shard (Kafka: 50). The kernel caps it at \
          net.core.somaxconn.";
@@ -452,6 +462,8 @@ settings! {
          check.crcs). -1 disables zero copy.";
     fixed max_incremental_fetch_session_cache_slots: i32 = 1000, "max.incremental.fetch.session.cache.slots", within(0, i32::MAX),
         "Maximum number of incremental fetch sessions on each shard (KIP-227).";
+    fixed fetch_session_partitions_max: i32 = 100_000, "ringlane.fetch.session.max.partitions", within(1, i32::MAX),
+        "Maximum number of partitions in all fetch sessions of a shard. Each takes 500 bytes.";
     fixed connection_migration: bool = true, "ringlane.connection.migration.enable", any,
         "Moves a client connection to the shard whose partitions get most of its traffic.";
     fixed fetch_max_bytes: i32 = 55 * MIB, "fetch.max.bytes", within(1024, i32::MAX),
@@ -577,6 +589,12 @@ settings! {
     fixed group_share_max_share_sessions: i32 = 2_000,
         "group.share.max.share.sessions", within(1, i32::MAX),
         "Maximum number of share sessions on one core.";
+    fixed share_session_partitions_max: i32 = 1_000_000, "ringlane.share.session.max.partitions", within(1, i32::MAX),
+        "Maximum number of partitions in all share sessions of a shard.";
+    fixed share_loading_partitions_max: i32 = 10_000, "ringlane.share.max.loading.partitions", within(1, i32::MAX),
+        "Maximum number of share partitions whose state a shard loads at a time.";
+    fixed share_partition_idle_ms: i32 = 60_000, "ringlane.share.partition.idle.ms", within(100, i32::MAX),
+        "A share partition leaves the memory at most this long after its last use.";
     fixed share_partition_max_waiting_ranges: i32 = 10_000,
         "ringlane.share.partition.max.waiting.ranges", within(1, 20_000),
         "Maximum number of offset ranges that a share partition tracks for delayed records and \
@@ -763,32 +781,5 @@ fn metrics_listener(text: &str) -> Result<(), String> {
     Err("must be ADDRESS:PORT, such as 127.0.0.1:9404, or :PORT for every address".into())
 }
 
-#[test]
-fn prometheus_finds_an_address_or_nothing() {
-    let address = |text: &str| {
-        let mut config = BrokerConfig::defaults();
-        config.set("ringlane.metrics.listener", text)?;
-        Ok::<_, Option<String>>(config.metrics_address().map(|address| address.to_string()))
-    };
-    for (text, expected) in [
-        ("", None),
-        (":9404", Some("[::]:9404")),
-        ("localhost:1", Some("127.0.0.1:1")),
-        ("[::1]:1", Some("[::1]:1")),
-    ] {
-        assert_eq!(address(text).expect("an address"), expected.map(str::to_owned), "{text}");
-    }
-    for text in ["9404", "kafka.example.com:9404", "127.0.0.1:http"] {
-        assert!(address(text).is_err(), "{text}");
-    }
-}
-
-#[test]
-fn lists_that_are_kept_as_text_are_described_as_lists() {
-    use super::value::Type;
-    let kind = |name| BrokerConfig::SETTINGS.iter().find(|it| it.name == name).map(|it| it.kind);
-    for name in ["cordoned.log.dirs", "log.dirs", "process.roles", "controller.quorum.voters"] {
-        assert_eq!(kind(name), Some(Type::List), "{name}");
-    }
-    assert_eq!(kind("metadata.log.dir"), Some(Type::String));
-}
+#[cfg(test)]
+mod tests;

@@ -15,7 +15,7 @@ pub const INITIAL_EPOCH: i32 = 0;
 /// The epoch of the request that closes it.
 pub const FINAL_EPOCH: i32 = -1;
 
-/// Limits the partitions of all sessions together.
+/// The default limit of the partitions of all sessions together.
 const PARTITIONS_MAX: usize = 1_000_000;
 /// A session reads the same partition first for this long. One write of the state then stores a
 /// fetch's acknowledgements and confirms its new locks.
@@ -56,13 +56,32 @@ pub struct SessionRequest {
 }
 
 /// The sessions that connections of one shard have opened.
-#[derive(Default)]
 pub struct Sessions {
     by_key: BTreeMap<SessionKey, Session>,
     partition_count: usize,
+    partitions_max: usize,
+    /// The most partitions that a refused request has needed since the last sample.
+    refused_count: usize,
+}
+
+impl Default for Sessions {
+    fn default() -> Self {
+        Self::with_partitions_max(PARTITIONS_MAX)
+    }
 }
 
 impl Sessions {
+    /// Returns no sessions, which together may get `partitions_max` partitions.
+    pub fn with_partitions_max(partitions_max: usize) -> Self {
+        Self { by_key: BTreeMap::new(), partition_count: 0, partitions_max, refused_count: 0 }
+    }
+
+    /// Returns the partitions of all sessions, or what a request has needed that was refused since
+    /// the last call.
+    pub fn take_partitions_wanted(&mut self) -> usize {
+        self.partition_count.max(std::mem::take(&mut self.refused_count))
+    }
+
     /// Opens a session on `connection`, or replaces that of the same member.
     ///
     /// # Errors
@@ -146,7 +165,8 @@ impl Sessions {
     fn store(&mut self, key: &SessionKey, session: Session) -> Result<Session, ErrorCode> {
         let before = self.by_key.get(key).map_or(0, |old| old.partitions.len());
         let count = self.partition_count - before + session.partitions.len();
-        if count > PARTITIONS_MAX {
+        if count > self.partitions_max {
+            self.refused_count = self.refused_count.max(count);
             return Err(ErrorCode::SHARE_SESSION_LIMIT_REACHED);
         }
         self.partition_count = count;

@@ -590,6 +590,7 @@ fn io_config(shard: &Shard, directory: usize) -> IoConfig {
     io.avoids_blocking = true;
     io.paces_commits = shard.config.journal_pacing;
     io.grows_journal = shard.config.journal_auto_size;
+    io.keeps_journal_sparse = !shard.config.journal_preallocate;
     // Shard 0 keeps the reserve of every directory, and probes it.
     let own = usize::from(shard.reactor.shard().0);
     let is_home = own % shard.config.log_directories().len() == directory;
@@ -597,6 +598,7 @@ fn io_config(shard: &Shard, directory: usize) -> IoConfig {
     if shard.config.log_buffer_bytes < 0 {
         io.direct_cache_bytes_max = shard.config.segment_direct_max_bytes.unsigned_abs();
     }
+    io.checkpoint_base_bytes = shard.config.checkpoint_base_bytes.unsigned_abs().into();
     io.reserve_bytes = shard.config.disk_reserve_bytes.unsigned_abs();
     io
 }

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_batch::{Offset, PartitionIndex, TopicId};
-use ringlane_reactor::race;
+use ringlane_reactor::{Device, race};
 use ringlane_storage::journal::journal_directory;
 use ringlane_storage::{ScrubConfig, ScrubReport, Scrubber};
 use tracing::debug;
@@ -19,6 +19,8 @@ use crate::shard::Shard;
 /// Each save syncs a file, so small segments share one.
 const SAVE_INTERVAL: Duration = Duration::from_secs(2);
 const FILE_BYTES_MAX: u64 = 256;
+/// A block each for the file, its inode and its directory, and the file system's own journal.
+const SAVE_COST_BYTES: u64 = 16 << 10;
 
 /// The content of the file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -47,22 +49,24 @@ impl Progress {
     }
 
     async fn load(shard: &Shard) -> Option<Self> {
-        Self::decode(&shard.reactor.disk().read(&path(shard)?, FILE_BYTES_MAX).await.ok()?)
+        let (_, path) = file(shard)?;
+        Self::decode(&shard.reactor.disk().read(&path, FILE_BYTES_MAX).await.ok()?)
     }
 
     async fn save(self, shard: &Shard) {
-        if let Some(path) = path(shard)
-            && let Err(error) = shard.reactor.disk().replace(&path, self.encode().as_bytes()).await
-        {
+        let Some((device, path)) = file(shard) else { return };
+        device.wait_while_hung().await;
+        device.admit_write(SAVE_COST_BYTES).await;
+        if let Err(error) = shard.reactor.disk().replace(&path, self.encode().as_bytes()).await {
             debug!(path = %path.display(), %error, "the scrubber's position is not saved");
         }
     }
 }
 
-fn path(shard: &Shard) -> Option<PathBuf> {
+fn file(shard: &Shard) -> Option<(Device, PathBuf)> {
     let (_, logs) = shard.partitions.directories().find(|(_, it)| it.is_offline().is_none())?;
     let name = format!("shard-{}.scrub", shard.reactor.shard().0);
-    Some(journal_directory(logs.directory()).join(name))
+    Some((logs.device().clone(), journal_directory(logs.directory()).join(name)))
 }
 
 /// Scrubs until the shard closes, as the settings say.

@@ -25,6 +25,7 @@ struct Limit {
 
 const NO_COORDINATOR: &str = "new ones get COORDINATOR_NOT_AVAILABLE";
 const GROUP_FULL: &str = "new ones get GROUP_MAX_SIZE_REACHED";
+const METRICS_DROPPED: &str = "the metrics that were pushed longest ago are dropped";
 
 const LIMITS: &[Limit] = &[
     Limit {
@@ -96,6 +97,43 @@ const LIMITS: &[Limit] = &[
         at_limit: "further consumers send full fetch requests",
         max: |config| config.max_incremental_fetch_session_cache_slots,
         used: |shard| shard.clients.fetch_sessions.borrow().count_in_use(shard.reactor.now()),
+    },
+    Limit {
+        setting: "ringlane.fetch.session.max.partitions",
+        counts: "partitions for the fetch sessions of a shard",
+        at_limit: "further consumers send full fetch requests",
+        max: |config| config.fetch_session_partitions_max,
+        used: |shard| {
+            shard.clients.fetch_sessions.borrow_mut().take_partitions_wanted(shard.reactor.now())
+        },
+    },
+    Limit {
+        setting: "ringlane.share.session.max.partitions",
+        counts: "partitions for the share sessions of a shard",
+        at_limit: "further ones get SHARE_SESSION_LIMIT_REACHED",
+        max: |config| config.share_session_partitions_max,
+        used: |shard| shard.share.sessions.borrow_mut().take_partitions_wanted(),
+    },
+    Limit {
+        setting: "ringlane.share.max.loading.partitions",
+        counts: "share partitions that a shard loads at a time",
+        at_limit: "further ones get OFFSET_NOT_AVAILABLE",
+        max: |config| config.share_loading_partitions_max,
+        used: |shard| shard.share.loading_peak.take().max(shard.share.loading_count()),
+    },
+    Limit {
+        setting: "ringlane.metrics.max.clients",
+        counts: "clients that push metrics to a shard",
+        at_limit: METRICS_DROPPED,
+        max: |config| config.telemetry_clients_max,
+        used: |shard| shard.clients.metrics.borrow_mut().count(shard.reactor.now()),
+    },
+    Limit {
+        setting: "ringlane.metrics.max.client.bytes",
+        counts: "bytes of client metrics on a shard",
+        at_limit: METRICS_DROPPED,
+        max: |config| config.telemetry_kept_bytes_max,
+        used: |shard| shard.clients.metrics.borrow_mut().take_bytes_peak(),
     },
 ];
 

@@ -166,7 +166,7 @@ impl Shard {
             rest: rest::RestState::default(),
             tiering: TieringState::new(reactor, &config, pools.tiering),
             groups: Coordinators::default(),
-            share: ShareState::default(),
+            share: ShareState::new(&config),
             transactions: TransactionsState::default(),
             transport: Transport::default(),
             metrics: Metrics::default(),

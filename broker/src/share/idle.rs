@@ -29,6 +29,7 @@ pub(super) fn unload(shard: &Rc<Shard>, queue: &Rc<ShareQueue>) -> bool {
         return false;
     }
     let (state_epoch, settled_end) = (queue.sent.borrow().state_epoch, log.end.plus(-backlog.lag));
+    tracing::trace!(target: "ringlane::upkeep", upkeep = "queue-unloaded");
     shard.share.remove(queue);
     shard.share.unloaded.insert(queue.key.clone(), Unloaded { state_epoch, settled_end });
     queue.close(ErrorCode::FENCED_STATE_EPOCH);

@@ -19,8 +19,6 @@ use crate::partition::Partition;
 use crate::shard::Shard;
 use crate::shard::share::{ShareQueue, ShareSettings};
 
-/// Limits the queues of a shard that have no state, because clients may name any group.
-const LOADING_MAX: usize = 10_000;
 /// How long a queue returns its error before it is loaded again.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// How often a queue without writes checks whether its state was reset or deleted.
@@ -47,7 +45,8 @@ pub(crate) fn open(
             Some(error) => return Err(error),
         }
     }
-    if Rc::strong_count(&shard.share.loading) > LOADING_MAX {
+    // Clients may name any group.
+    if shard.share.loading_count() >= shard.config.share_loading_partitions_max as usize {
         return Err(ErrorCode::OFFSET_NOT_AVAILABLE);
     }
     let queue = ShareQueue::new(group.clone(), partition, shard.reactor.now());
@@ -78,6 +77,7 @@ fn start(shard: &Rc<Shard>, queue: &Rc<ShareQueue>) {
     queue.writes.borrow_mut().begin(queue.opened_at);
     shard.share.insert(queue.clone());
     let (log_end, loading) = (queue.partition.log_end(), shard.share.loading.clone());
+    shard.share.loading_peak.update(|peak| peak.max(shard.share.loading_count()));
     let task = run(shard.clone(), queue.clone(), log_end, Some(loading));
     shard.reactor.spawn(Queue::Client, task).detach();
 }
@@ -283,11 +283,16 @@ async fn call(shard: &Rc<Shard>, queue: &ShareQueue, operation: Operation) -> Re
 
 /// Closes a queue that is obsolete, or that nobody uses.
 async fn watch_state(shard: &Rc<Shard>, queue: &Rc<ShareQueue>) {
+    let idle_time = Duration::from_millis(shard.config.share_partition_idle_ms as u64);
+    // A use is noticed one interval late.
+    let (interval, mut unused) = (CHECK_INTERVAL.min(idle_time / 2), Duration::ZERO);
     while !queue.is_deposed() {
         let before = queue.writes.borrow().latest();
-        shard.reactor.sleep(CHECK_INTERVAL).await;
+        shard.reactor.sleep(interval).await;
         let is_idle = queue.update(shard, |_, _| queue.writes.borrow().latest() == before);
-        if !queue.is_used.take() && is_idle == Some(true) && idle::unload(shard, queue) {
+        let is_unused = !queue.is_used.take() && is_idle == Some(true);
+        unused = if is_unused { unused + interval } else { Duration::ZERO };
+        if unused + 2 * interval > idle_time && idle::unload(shard, queue) {
             return;
         }
         if is_idle == Some(true)

@@ -1,8 +1,9 @@
-//! Keeps the records of quiet logs out of the shard's file, so that a checkpoint costs what has
-//! changed. They go to a *base*, `journal/shard-<n>-<id>.base`, which is never changed. The shard's
-//! file names its base, and which of the base's records still count.
+//! Keeps what is quiet out of the shard's file, so that a checkpoint costs what has changed: the
+//! records of quiet logs, and the pages of quiet producers. They go to a *base*,
+//! `journal/shard-<n>-<id>.base`, which is never changed. The shard's file names its base, and
+//! which of the base's records and pages still count.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
 use std::sync::{Arc, Weak};
@@ -10,43 +11,96 @@ use std::sync::{Arc, Weak};
 use ringlane_reactor::{Disk, Reactor};
 
 use super::shard_file::{
-    BaseReference, CheckpointRecord, ShardCheckpoint, base_path, parse_base_name, path,
+    BaseReference, CheckpointRecord, Extension, Pages, ShardCheckpoint, UPKEEP, base_path,
+    parse_base_name, path,
 };
 use crate::journal::journal_directory;
 use crate::types::LogKey;
 
-/// Writing fewer bytes again costs less than the syncs of a base.
-const QUIET_BYTES_MIN: usize = 256 << 10;
-
 type Records = BTreeMap<LogKey, Arc<CheckpointRecord>>;
 
-/// The records of a file, in its order. Those that were replaced since are freed.
+/// Records and pages, in the order of a base.
 #[derive(Default)]
-struct Written(Vec<(LogKey, Weak<CheckpointRecord>)>);
+struct Content {
+    records: Records,
+    pages: Pages,
+}
 
-impl Written {
+impl Content {
     fn of(records: &Records) -> Self {
-        Self(records.iter().map(|(key, record)| (*key, Arc::downgrade(record))).collect())
+        let mut pages = Pages::new();
+        for (key, record) in records {
+            pages.extend(record.producer_pages.iter().map(|page| (*key, page.clone())));
+        }
+        Self { records: records.clone(), pages }
     }
 
-    /// Returns, for each record, whether `records` still has it.
-    fn unchanged_in<'a>(&'a self, records: &'a Records) -> impl Iterator<Item = bool> + 'a {
-        self.0.iter().map(|(key, old)| records.get(key).map(Arc::as_ptr) == Some(old.as_ptr()))
+    fn bytes(&self) -> usize {
+        let records = self.records.values().map(|record| record.estimated_len());
+        records.chain(self.pages.iter().map(|(_, page)| page.len())).sum()
     }
 
-    fn unchanged_records(&self, records: &Records) -> Records {
-        let keys = self.0.iter().zip(self.unchanged_in(records)).filter(|(_, is_same)| *is_same);
-        keys.map(|((key, _), _)| (*key, records[key].clone())).collect()
+    /// Returns the bytes of a base. It has all pages of its records.
+    fn encode(&self, shard: u16) -> Vec<u8> {
+        let mut records = self.records.clone();
+        leave_out_pages(&mut records, &self.pages);
+        let extension = match self.pages.is_empty() {
+            true => Extension::None,
+            false => Extension::Pages(self.pages.clone()),
+        };
+        ShardCheckpoint { records, ..ShardCheckpoint::default() }.encode_with(shard, &extension)
     }
 }
 
-fn bytes_of(records: &Records) -> usize {
-    records.values().map(|record| record.estimated_len()).sum()
+/// Identifies pages without reading them. The order of addresses has no effect.
+fn addresses(pages: &Pages) -> BTreeSet<(LogKey, *const Vec<u8>)> {
+    pages.iter().map(|(key, page)| (*key, Arc::as_ptr(page))).collect()
+}
+
+fn leave_out_pages(records: &mut Records, pages: &Pages) {
+    let left_out = addresses(pages);
+    for (key, record) in records.iter_mut().filter(|(_, it)| !it.producer_pages.is_empty()) {
+        let own = &mut Arc::make_mut(record).producer_pages;
+        own.retain(|page| !left_out.contains(&(*key, Arc::as_ptr(page))));
+    }
+}
+
+/// The content of a file. What was replaced since is freed, but its address is not used again.
+#[derive(Default)]
+struct Written {
+    records: Vec<(LogKey, Weak<CheckpointRecord>)>,
+    pages: Vec<(LogKey, Weak<Vec<u8>>)>,
+}
+
+impl Written {
+    fn of(content: &Content) -> Self {
+        Self {
+            records: content.records.iter().map(|(key, it)| (*key, Arc::downgrade(it))).collect(),
+            pages: content.pages.iter().map(|(key, it)| (*key, Arc::downgrade(it))).collect(),
+        }
+    }
+
+    /// Returns what `current` still has, and for each record and page whether it is among that.
+    fn unchanged_in(&self, current: &Content) -> (Content, Vec<bool>) {
+        let (mut unchanged, mut counts) = (Content::default(), Vec::new());
+        for (key, old) in &self.records {
+            let same = current.records.get(key).filter(|it| Arc::as_ptr(it) == old.as_ptr());
+            counts.push(same.is_some());
+            unchanged.records.extend(same.map(|record| (*key, record.clone())));
+        }
+        let current = addresses(&current.pages);
+        for (key, old) in &self.pages {
+            let same = old.upgrade().filter(|_| current.contains(&(*key, old.as_ptr())));
+            counts.push(same.is_some());
+            unchanged.pages.extend(same.map(|page| (*key, page)));
+        }
+        (unchanged, counts)
+    }
 }
 
 struct Base {
     id: u64,
-    records: Written,
+    content: Written,
     bytes: usize,
 }
 
@@ -55,65 +109,67 @@ struct Base {
 pub(crate) struct CheckpointWriter {
     base: Option<Base>,
     last: Written,
-    /// The bytes of unchanged records that were written again since the last base.
+    /// The unchanged bytes that were written again since the last base.
     repeated_bytes: usize,
     has_stale_bases: bool,
 }
 
 impl CheckpointWriter {
-    /// Replaces the shard's file. Unless it `may_have_base`, earlier releases can read it.
+    /// Replaces the shard's file. A base is written once it would have `base_bytes`. With 0 there
+    /// is none, and earlier releases can read the file.
     pub(crate) async fn write(
         &mut self,
         reactor: &Reactor,
         (directory, shard): (&Path, u16),
         mut checkpoint: ShardCheckpoint,
-        may_have_base: bool,
+        base_bytes: usize,
     ) -> io::Result<()> {
-        let (disk, records) = (reactor.disk(), &mut checkpoint.records);
-        if !may_have_base || bytes_of(records) < QUIET_BYTES_MIN {
+        let (disk, content) = (reactor.disk(), Content::of(&checkpoint.records));
+        if base_bytes == 0 || content.bytes() < base_bytes {
             let has_stale_bases = self.has_stale_bases || self.base.is_some();
             *self = Self { has_stale_bases, ..Self::default() };
-        } else if let Some(records) = self.next_base(records) {
-            let (id, bytes) = (reactor.random_u64(), bytes_of(&records));
-            let file = ShardCheckpoint { records, ..ShardCheckpoint::default() };
+        } else if let Some(quiet) = self.next_base(&content, base_bytes) {
+            let id = reactor.random_u64();
+            let path = base_path(directory, shard, id);
             self.has_stale_bases = true;
             // Without space for it, the records stay where they are.
-            if disk.replace(&base_path(directory, shard, id), &file.encode(shard)).await.is_ok() {
-                self.base = Some(Base { id, records: Written::of(&file.records), bytes });
+            if disk.replace(&path, &quiet.encode(shard)).await.is_ok() {
+                self.base = Some(Base { id, content: Written::of(&quiet), bytes: quiet.bytes() });
             } else {
-                let path = base_path(directory, shard, id);
                 _ = disk.remove_file(&path.with_extension("base.tmp")).await;
             }
         }
-        let reference = self.base.as_ref().map(|base| {
-            let counts = Vec::from_iter(base.records.unchanged_in(records));
-            for ((key, _), _) in base.records.0.iter().zip(&counts).filter(|(_, it)| **it) {
-                records.remove(key);
-            }
-            BaseReference { id: base.id, counts }
-        });
-        let bytes = checkpoint.encode_with(shard, reference.as_ref());
-        drop(checkpoint);
+        let mut extension = Extension::None;
+        if let Some(base) = &self.base {
+            let (counted, counts) = base.content.unchanged_in(&content);
+            let upkeep = if counted.pages.is_empty() { "base" } else { "base-with-pages" };
+            tracing::trace!(target: UPKEEP, upkeep);
+            checkpoint.records.retain(|key, _| !counted.records.contains_key(key));
+            leave_out_pages(&mut checkpoint.records, &counted.pages);
+            extension = Extension::Base(BaseReference { id: base.id, counts });
+        }
+        let bytes = checkpoint.encode_with(shard, &extension);
+        drop((checkpoint, content));
         // This also works without a free inode: rounds are what frees the journal.
         disk.replace_and_keep_spare(&path(directory, shard), &bytes).await?;
         if self.has_stale_bases {
-            let current = reference.map(|it| it.id);
+            let current = self.base.as_ref().map(|base| base.id);
             self.has_stale_bases = remove_bases(&disk, directory, shard, current).await.is_err();
         }
         Ok(())
     }
 
-    /// Returns the records of a new base, once writing them again has cost as much as it does.
+    /// Returns the content of a new base, once writing it again has cost as much as the base does.
     /// Gives up a base that is mostly outdated.
-    fn next_base(&mut self, records: &Records) -> Option<Records> {
-        let quiet = self.last.unchanged_records(records);
-        self.last = Written::of(records);
-        let counted = |base: &Base| bytes_of(&base.records.unchanged_records(records));
-        self.has_stale_bases |= self.base.take_if(|it| counted(it) < it.bytes / 2).is_some();
-        let quiet_bytes = bytes_of(&quiet);
-        self.repeated_bytes += quiet_bytes.saturating_sub(self.base.as_ref().map_or(0, counted));
-        let is_due = (QUIET_BYTES_MIN..=self.repeated_bytes).contains(&quiet_bytes);
-        is_due.then(|| {
+    fn next_base(&mut self, content: &Content, base_bytes: usize) -> Option<Content> {
+        let quiet = self.last.unchanged_in(content).0;
+        self.last = Written::of(content);
+        let counted = self.base.as_ref().map_or(0, |it| it.content.unchanged_in(content).0.bytes());
+        self.has_stale_bases |= self.base.take_if(|it| counted < it.bytes / 2).is_some();
+        let quiet_bytes = quiet.bytes();
+        let counted = if self.base.is_some() { counted } else { 0 };
+        self.repeated_bytes += quiet_bytes.saturating_sub(counted);
+        (base_bytes..=self.repeated_bytes).contains(&quiet_bytes).then(|| {
             self.repeated_bytes = 0;
             quiet
         })

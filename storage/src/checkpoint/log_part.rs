@@ -185,7 +185,7 @@ pub(crate) fn begin_checkpoint(log: &Log) -> Option<BegunCheckpoint> {
     let may_begin = !state.checkpoint.is_closing && state.active().is_all_in_writeback();
     // The same error comes again in the log's turn, and is reported there. A cut has ended or
     // failed by then.
-    if may_begin { state.begin_checkpoint(now_ms).unwrap_or_default() } else { None }
+    if may_begin { state.begin_checkpoint(now_ms, page_len(log)).unwrap_or_default() } else { None }
 }
 
 /// Returns the plan for the log: the one that was `begun`, or a new one. `None` when the log is
@@ -213,7 +213,7 @@ pub(crate) async fn plan_checkpoint(
     log.wait_for_writeback().await;
     log.flush_buffer()
         .map_err(|error| StorageError::io("write to a log in", &log.directory())(error))?;
-    let begun = log.0.state.borrow_mut().begin_checkpoint(now_ms);
+    let begun = log.0.state.borrow_mut().begin_checkpoint(now_ms, page_len(log));
     drop(shape);
     match begun {
         Ok(Some(begun)) => write_snapshots(log, begun).await.map(Some),
@@ -229,6 +229,11 @@ pub(crate) async fn plan_checkpoint(
             Err(StorageError::io("complete a segment of a log in", &dir)(error))
         }
     }
+}
+
+/// Returns how many producers a page has: 128 for a base of 256 KiB, and 0 without a base.
+fn page_len(log: &Log) -> usize {
+    log.0.manager().io().checkpoint_base_bytes.div_ceil(2048).min(128) as usize
 }
 
 /// Like [`begin_checkpoint`], for a log whose buffer had to wait for an earlier writeback.
@@ -264,7 +269,7 @@ pub(crate) fn whole_record(log: &Log) -> io::Result<(CheckpointRecord, Unwritten
     if state.active().files.is_some() {
         state.active_mut().finish()?;
     }
-    let begun = state.begin_checkpoint(now_ms)?;
+    let begun = state.begin_checkpoint(now_ms, page_len(log))?;
     let begun = begun.ok_or_else(|| io::Error::other("the log is closed"))?;
     Ok(((*begun.plan.record).clone(), begun.snapshots))
 }
@@ -365,13 +370,18 @@ pub(crate) fn close_files_if_unused(log: &Log) -> bool {
 }
 
 impl LogState {
-    fn begin_checkpoint(&mut self, now_ms: i64) -> io::Result<Option<BegunCheckpoint>> {
+    fn begin_checkpoint(
+        &mut self,
+        now_ms: i64,
+        page_len: usize,
+    ) -> io::Result<Option<BegunCheckpoint>> {
         if self.is_closed() {
             return Ok(None);
         }
         self.truncation.check_not_half_cut()?;
         self.flush_indexes()?;
         self.producers.expire(now_ms, self.config.producer_id_expiration_ms);
+        self.producers.make_pages(page_len, producer_snapshot::encode_for_checkpoint);
         let plan = CheckpointPlan {
             record: Arc::new(self.record()),
             snapshots: Vec::new(),
@@ -420,6 +430,7 @@ impl LogState {
         // A truncation that the journal has, and the files not yet.
         let log_sequence =
             self.truncation.entry().map_or(self.durability.last_entry(), |(entry, _)| entry - 1);
+        let unpaged = Vec::from_iter(self.producers.unpaged());
         CheckpointRecord {
             log_sequence,
             log_start: offsets.start,
@@ -433,7 +444,8 @@ impl LogState {
             first_timestamp: active.first_timestamp(),
             max_timestamp: active.max_timestamp,
             epochs: self.epochs.clone(),
-            producers: producer_snapshot::encode_for_checkpoint(&self.producers),
+            producers: producer_snapshot::encode_for_checkpoint(&unpaged),
+            producer_pages: self.producers.pages(),
             aborted: self.aborted.iter().flat_map(|aborted| aborted.counts()).collect(),
         }
     }

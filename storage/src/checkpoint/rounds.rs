@@ -472,8 +472,8 @@ impl LogManager {
         // A clean shutdown resets the number of shards, and leaves what older releases can read.
         let may_have_base = checkpoint.shards > 0 && self.0.journal.get().is_some();
         let (place, mut writer) = ((&*self.0.directory, self.0.shard), self.0.rounds.writer.take());
-        let written =
-            Box::pin(writer.write(&self.0.reactor, place, checkpoint, may_have_base)).await;
+        let base_bytes = if may_have_base { self.io().checkpoint_base_bytes as usize } else { 0 };
+        let written = Box::pin(writer.write(&self.0.reactor, place, checkpoint, base_bytes)).await;
         self.0.rounds.writer.set(writer);
         let path = path(&self.0.directory, self.0.shard);
         written.map_err(StorageError::io("write", &path))?;

@@ -13,13 +13,21 @@
 //! · segments with a `.txnindex` file u32, each with base i64 and number of entries u32
 //! ```
 //!
-//! Version 8 has a base (`base.rs`), a file of version 4. Between the version and the shard:
+//! Version 8 has a base (`base.rs`), a file of version 4 or 9. Between the version and the shard:
 //!
 //! ```text
-//! id of the base u64 · its logs u32 · a bit for each whose record counts
+//! id of the base u64 · its records and pages u32 · a bit for each that counts
+//! · version of the rest i16
+//! ```
+//!
+//! Version 9 is a base with pages of producers. In the same place it has:
+//!
+//! ```text
+//! pages u32, each: topic id 16 bytes · partition i32 · bytes u32, then as in a `.snapshot` file
 //! · version of the rest i16
 //! ```
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -33,12 +41,18 @@ use ringlane_reactor::Disk;
 use crate::error::StorageError;
 use crate::journal::{Extent, journal_directory};
 use crate::kafka_files::leader_epochs::LeaderEpochs;
+use crate::kafka_files::producer_snapshot;
+use crate::producer_state::pages::EncodedPage;
 use crate::segment::{IndexEntry, OffsetEntry, TimeEntry};
 use crate::types::LogKey;
 
+/// The target of the events by which the simulation counts what its runs reach.
+pub(super) const UPKEEP: &str = "ringlane_storage::upkeep";
 const UNKNOWN_VERSION: &str =
     "the version of the file is not known: it was written by a newer ringlane";
 const MAGIC: u32 = u32::from_be_bytes(*b"RLCK");
+/// Only a base has it.
+const VERSION_WITH_PAGES: i16 = 9;
 /// Earlier releases cannot read it, so a shard writes it only while its journal is open.
 const VERSION_WITH_BASE: i16 = 8;
 /// The same layout, beside a journal that may hold sync entries and remainders. Releases that do
@@ -79,8 +93,10 @@ pub(crate) struct CheckpointRecord {
     pub(crate) first_timestamp: TimestampMs,
     pub(crate) max_timestamp: Option<TimeEntry>,
     pub(crate) epochs: LeaderEpochs,
-    /// The producers, as a `.snapshot` file has them.
+    /// The producers that are in no page, as a `.snapshot` file has them.
     pub(crate) producers: Vec<u8>,
+    /// The others, in parts that successive records share.
+    pub(crate) producer_pages: Vec<EncodedPage>,
     /// The segments that have a transaction index, and how many entries of it lie before the
     /// recovery point.
     pub(crate) aborted: Vec<(Offset, u32)>,
@@ -93,7 +109,16 @@ impl CheckpointRecord {
         rank(self) > rank(other)
     }
 
-    /// Returns roughly how many bytes it takes in a file.
+    /// Returns all producers as one snapshot.
+    pub(crate) fn all_producers(&self) -> Cow<'_, [u8]> {
+        if self.producer_pages.is_empty() {
+            return Cow::Borrowed(&self.producers);
+        }
+        let pages = self.producer_pages.iter().map(|page| page.as_slice());
+        Cow::Owned(producer_snapshot::merge([self.producers.as_slice()].into_iter().chain(pages)))
+    }
+
+    /// Returns roughly how many bytes it takes in a file, without its pages.
     pub(crate) fn estimated_len(&self) -> usize {
         let entries = self.offset_tail.len() + self.time_tail.len() + self.aborted.len();
         112 + self.producers.len() + 12 * (entries + self.epochs.entries().len())
@@ -104,7 +129,7 @@ impl CheckpointRecord {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct BaseReference {
     pub(crate) id: u64,
-    /// For each record of the base, whether it still counts.
+    /// For each record of the base, and then for each page, whether it still counts.
     pub(crate) counts: Vec<bool>,
 }
 
@@ -121,6 +146,59 @@ impl BaseReference {
         let (id, count) = (rest.try_get_u64().ok()?, rest.try_get_u32().ok()? as usize);
         let bits = rest.split_off(..count.div_ceil(8))?;
         Some(Self { id, counts: (0..count).map(|at| bits[at / 8] >> (at % 8) & 1 == 1).collect() })
+    }
+}
+
+/// Pages of producers, each with its log.
+pub(crate) type Pages = Vec<(LogKey, EncodedPage)>;
+
+/// What a file has between its version and its shard.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Extension {
+    None,
+    Base(BaseReference),
+    Pages(Pages),
+}
+
+impl Extension {
+    fn encode(&self, bytes: &mut Vec<u8>) {
+        match self {
+            Self::None => {}
+            Self::Base(base) => {
+                bytes.put_i16(VERSION_WITH_BASE);
+                base.encode(bytes);
+            }
+            Self::Pages(pages) => {
+                bytes.put_i16(VERSION_WITH_PAGES);
+                bytes.put_u32(u32::try_from(pages.len()).expect("fewer pages than 2^32"));
+                for ((topic_id, partition), page) in pages {
+                    bytes.put_slice(&topic_id.0);
+                    bytes.put_i32(partition.0);
+                    bytes.put_u32(u32::try_from(page.len()).expect("a page is small"));
+                    bytes.put_slice(page);
+                }
+            }
+        }
+    }
+
+    fn decode(rest: &mut &[u8]) -> Option<Self> {
+        if let Some(after) = rest.strip_prefix(&VERSION_WITH_BASE.to_be_bytes()) {
+            *rest = after;
+            return BaseReference::decode(rest).map(Self::Base);
+        }
+        let Some(after) = rest.strip_prefix(&VERSION_WITH_PAGES.to_be_bytes()) else {
+            return Some(Self::None);
+        };
+        *rest = after;
+        let mut pages = Pages::new();
+        for _ in 0..rest.try_get_u32().ok()? {
+            let topic_id = TopicId(rest.try_get_u128().ok()?.to_be_bytes());
+            let key = (topic_id, PartitionIndex(rest.try_get_i32().ok()?));
+            let len = rest.try_get_u32().ok()? as usize;
+            let page = rest.split_off(..len).filter(|it| producer_snapshot::split(it).is_some())?;
+            pages.push((key, Arc::new(page.to_vec())));
+        }
+        Some(Self::Pages(pages))
     }
 }
 
@@ -169,24 +247,44 @@ impl ShardCheckpoint {
         directory: &Path,
         shard: u16,
     ) -> Result<Self, StorageError> {
-        let (mut checkpoint, base) = Self::read_file(disk, &path(directory, shard), shard).await?;
-        if let Some(BaseReference { id, counts }) = base {
+        let (mut checkpoint, more) = Self::read_file(disk, &path(directory, shard), shard).await?;
+        if let Extension::Base(BaseReference { id, counts }) = more {
             let path = base_path(directory, shard, id);
-            let records = Self::read_file(disk, &path, shard).await?.0.records;
-            if records.len() != counts.len() {
+            let (base, more) = Self::read_file(disk, &path, shard).await?;
+            let pages = if let Extension::Pages(pages) = more { pages } else { Pages::new() };
+            if !checkpoint.add_base(base, pages, &counts) {
                 return Err(StorageError::corrupt(&path, "it is the base of another checkpoint"));
             }
-            let records = records.into_iter().zip(counts);
-            checkpoint.records.extend(records.filter(|it| it.1).map(|it| it.0));
         }
         Ok(checkpoint)
+    }
+
+    /// Adds what still counts of a base. Returns whether the base fits.
+    fn add_base(&mut self, base: Self, pages: Pages, counts: &[bool]) -> bool {
+        if base.records.len() + pages.len() != counts.len() {
+            return false;
+        }
+        let (of_records, of_pages) = counts.split_at(base.records.len());
+        let upkeep = if of_pages.contains(&true) { "pages-recovered" } else { "base-recovered" };
+        tracing::trace!(target: UPKEEP, upkeep);
+        let records = base.records.into_iter().zip(of_records);
+        self.records.extend(records.filter(|it| *it.1).map(|it| it.0));
+        for ((key, page), _) in pages.into_iter().zip(of_pages).filter(|it| *it.1) {
+            match self.records.get_mut(&key) {
+                Some(record) if producer_snapshot::split(&record.producers).is_some() => {
+                    Arc::make_mut(record).producer_pages.push(page);
+                }
+                _ => return false,
+            }
+        }
+        true
     }
 
     async fn read_file(
         disk: &Disk,
         path: &Path,
         shard: u16,
-    ) -> Result<(Self, Option<BaseReference>), StorageError> {
+    ) -> Result<(Self, Extension), StorageError> {
         let bytes = disk.read(path, FILE_BYTES_MAX).await;
         let bytes = bytes.map_err(StorageError::io("read", path))?;
         Self::decode(&bytes, shard).map_err(|reason| {
@@ -201,18 +299,15 @@ impl ShardCheckpoint {
 
     /// Returns the bytes of the file of `shard`.
     pub(crate) fn encode(&self, shard: u16) -> Vec<u8> {
-        self.encode_with(shard, None)
+        self.encode_with(shard, &Extension::None)
     }
 
-    /// Like [`Self::encode`], where further records are in a `base`.
-    pub(crate) fn encode_with(&self, shard: u16, base: Option<&BaseReference>) -> Vec<u8> {
+    /// Like [`Self::encode`], for a base or a file that has one.
+    pub(crate) fn encode_with(&self, shard: u16, extension: &Extension) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(64 + self.records.len() * 160);
         bytes.put_u32(MAGIC);
         bytes.put_u32(0);
-        if let Some(base) = base {
-            bytes.put_i16(VERSION_WITH_BASE);
-            base.encode(&mut bytes);
-        }
+        extension.encode(&mut bytes);
         bytes.put_i16(if self.has_sync_entries { VERSION_WITH_SYNC_ENTRIES } else { VERSION });
         bytes.put_u16(shard);
         bytes.put_u64(self.journal_id);
@@ -230,7 +325,7 @@ impl ShardCheckpoint {
         bytes
     }
 
-    fn decode(bytes: &[u8], shard: u16) -> Result<(Self, Option<BaseReference>), &'static str> {
+    fn decode(bytes: &[u8], shard: u16) -> Result<(Self, Extension), &'static str> {
         let mut rest = bytes;
         let magic = rest.try_get_u32().map_err(|_| "the file is too short")?;
         let crc = rest.try_get_u32().map_err(|_| "the file is too short")?;
@@ -240,12 +335,9 @@ impl ShardCheckpoint {
         if crc32c::crc32c(rest) != crc {
             return Err("the checksum does not match");
         }
-        let (mut base, cut_short) = (None, "the file is cut short");
-        if let Some(behind) = rest.strip_prefix(&VERSION_WITH_BASE.to_be_bytes()) {
-            rest = behind;
-            base = Some(BaseReference::decode(&mut rest).ok_or(cut_short)?);
-        }
-        Ok((Self::decode_fields(&mut rest, shard).unwrap_or(Err(cut_short))?, base))
+        let cut_short = "the file is cut short";
+        let extension = Extension::decode(&mut rest).ok_or(cut_short)?;
+        Ok((Self::decode_fields(&mut rest, shard).unwrap_or(Err(cut_short))?, extension))
     }
 
     /// Decodes the fields. The outer error means that some are missing.
@@ -306,8 +398,9 @@ impl CheckpointRecord {
             bytes.put_i32(epoch.0);
             bytes.put_i64(start.0);
         }
-        bytes.put_u32(u32::try_from(self.producers.len()).expect("a snapshot is below 4 GiB"));
-        bytes.put_slice(&self.producers);
+        let producers = self.all_producers();
+        bytes.put_u32(u32::try_from(producers.len()).expect("a snapshot is below 4 GiB"));
+        bytes.put_slice(&producers);
         put_entries(&self.offset_tail, self.segment_base, bytes);
         put_entries(&self.time_tail, self.segment_base, bytes);
         bytes.put_u32(u32::try_from(self.aborted.len()).expect("fewer segments than 2^32"));
@@ -378,6 +471,7 @@ impl CheckpointRecord {
             max_timestamp: Some(max).filter(|max| max.offset >= Offset::ZERO),
             epochs,
             producers: producers.to_vec(),
+            producer_pages: Vec::new(),
             aborted,
         };
         Ok(Ok((key, record)))
@@ -424,6 +518,7 @@ mod tests {
             max_timestamp: Some(TimeEntry { timestamp: TimestampMs(12), offset: Offset(99) }),
             epochs,
             producers: vec![1, 2, 3],
+            producer_pages: Vec::new(),
             aborted: vec![(Offset(0), 7), (Offset(64), 1)],
         };
         let idle = CheckpointRecord {
@@ -450,7 +545,7 @@ mod tests {
     #[test]
     fn a_checkpoint_reads_back_and_damage_is_refused() {
         let bytes = sample().encode(3);
-        assert_eq!(ShardCheckpoint::decode(&bytes, 3), Ok((sample(), None)));
+        assert_eq!(ShardCheckpoint::decode(&bytes, 3), Ok((sample(), Extension::None)));
         assert!(ShardCheckpoint::decode(&bytes, 4).is_err(), "another shard's");
         for at in 0..bytes.len() {
             assert!(ShardCheckpoint::decode(&bytes[..at], 3).is_err(), "cut at {at}");
@@ -473,16 +568,16 @@ mod tests {
         // The count of no transaction indexes.
         bytes.truncate(bytes.len() - 4);
         as_version(&mut bytes, VERSION_WITHOUT_TRANSACTIONS);
-        assert_eq!(ShardCheckpoint::decode(&bytes, 3), Ok((checkpoint.clone(), None)));
+        assert_eq!(ShardCheckpoint::decode(&bytes, 3), Ok((checkpoint.clone(), Extension::None)));
         // The fields about the journal's files come behind version, shard, id and group.
         bytes.drain(PREFIX_LEN + 20..PREFIX_LEN + 42);
         as_version(&mut bytes, VERSION_WITHOUT_EXTENT);
         (checkpoint.extent, checkpoint.shards) = (Extent::default(), 0);
-        assert_eq!(ShardCheckpoint::decode(&bytes, 3), Ok((checkpoint.clone(), None)));
+        assert_eq!(ShardCheckpoint::decode(&bytes, 3), Ok((checkpoint.clone(), Extension::None)));
         // Two counts of no entries.
         bytes.truncate(bytes.len() - 8);
         as_version(&mut bytes, VERSION_WITHOUT_ENTRIES);
-        assert_eq!(ShardCheckpoint::decode(&bytes, 3), Ok((checkpoint, None)));
+        assert_eq!(ShardCheckpoint::decode(&bytes, 3), Ok((checkpoint, Extension::None)));
     }
 
     #[test]

@@ -31,36 +31,66 @@ const EARLIER_LEN: usize = 32;
 
 /// Returns the file's bytes for `state`.
 pub(crate) fn encode(state: &ProducerState) -> Vec<u8> {
-    encode_dating(state, |_, _| false)
+    encode_dating(state.producers.iter().map(|(id, it)| (*id, &**it)), |_, _| false)
 }
 
 /// Like [`encode`], with the times of the last appends.
-pub(crate) fn encode_for_checkpoint(state: &ProducerState) -> Vec<u8> {
-    encode_dating(state, |index, producer| index == 0 || !producer.is_dated_by_timestamp())
+pub(crate) fn encode_for_checkpoint(producers: &[(ProducerId, &Producer)]) -> Vec<u8> {
+    let needs_date = |index, producer: &Producer| index == 0 || !producer.is_dated_by_timestamp();
+    encode_dating(producers.iter().copied(), needs_date)
 }
 
-fn encode_dating(state: &ProducerState, needs_date: fn(usize, &Producer) -> bool) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(ENTRIES_AT + ENTRY_LEN * state.producers.len());
-    bytes.extend(VERSION.to_be_bytes());
+fn encode_dating<'a>(
+    producers: impl ExactSizeIterator<Item = (ProducerId, &'a Producer)> + Clone,
+    needs_date: fn(usize, &Producer) -> bool,
+) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(ENTRIES_AT + ENTRY_LEN * (producers.len() + 1));
     bytes.resize(ENTRIES_AT, 0);
-    for (index, (id, producer)) in state.producers.iter().enumerate() {
+    for (index, (id, producer)) in producers.clone().enumerate() {
         if needs_date(index, producer) {
-            encode_producer(&mut bytes, *id, producer, producer.last_seen_ms);
+            encode_producer(&mut bytes, id, producer, producer.last_seen_ms);
         }
-        encode_producer(&mut bytes, *id, producer, producer.last_timestamp.0);
+        encode_producer(&mut bytes, id, producer, producer.last_timestamp.0);
     }
-    let count = i32::try_from((bytes.len() - ENTRIES_AT) / ENTRY_LEN);
-    let count = count.expect("producers are bounded by their expiry");
-    bytes[COUNT_AT..ENTRIES_AT].copy_from_slice(&count.to_be_bytes());
-    for (id, producer) in &state.producers {
+    let entries_end = bytes.len();
+    for (id, producer) in producers {
         let earlier = producer.batches.len().saturating_sub(1);
         for batch in producer.batches.iter().take(earlier) {
-            encode_earlier(&mut bytes, *id, batch);
+            encode_earlier(&mut bytes, id, batch);
         }
     }
+    with_header(bytes, entries_end)
+}
+
+/// Fills in the header of a snapshot whose earlier batches begin at `entries_end`.
+fn with_header(mut bytes: Vec<u8>, entries_end: usize) -> Vec<u8> {
+    let count = i32::try_from((entries_end - ENTRIES_AT) / ENTRY_LEN);
+    let count = count.expect("producers are bounded by their expiry");
+    bytes[..CRC_AT].copy_from_slice(&VERSION.to_be_bytes());
+    bytes[COUNT_AT..ENTRIES_AT].copy_from_slice(&count.to_be_bytes());
     let crc = crc32c::crc32c(&bytes[COUNT_AT..]);
     bytes[CRC_AT..COUNT_AT].copy_from_slice(&crc.to_be_bytes());
     bytes
+}
+
+/// Returns the entries of a snapshot's producers, and its earlier batches.
+pub(crate) fn split(snapshot: &[u8]) -> Option<(&[u8], &[u8])> {
+    let count = Fields(snapshot.get(COUNT_AT..)?).i32().ok()?;
+    let entries_len = usize::try_from(count).ok()?.checked_mul(ENTRY_LEN)?;
+    snapshot[ENTRIES_AT..].split_at_checked(entries_len)
+}
+
+/// Returns one snapshot with the producers of all `parts`, of which no two have the same one.
+///
+/// # Panics
+/// If [`split`] refuses a part.
+pub(crate) fn merge<'a>(parts: impl Iterator<Item = &'a [u8]> + Clone) -> Vec<u8> {
+    let parts = parts.map(|part| split(part).expect("it was encoded or checked here"));
+    let mut bytes = vec![0; ENTRIES_AT];
+    parts.clone().for_each(|(entries, _)| bytes.extend_from_slice(entries));
+    let entries_end = bytes.len();
+    parts.for_each(|(_, earlier)| bytes.extend_from_slice(earlier));
+    with_header(bytes, entries_end)
 }
 
 fn encode_producer(bytes: &mut Vec<u8>, id: ProducerId, producer: &Producer, timestamp: i64) {

@@ -89,6 +89,7 @@ impl ProducerState {
         now_ms: i64,
         expiration_ms: i64,
     ) {
+        self.drop_page_of(id);
         let Some(producer) = self.producers.get_mut(&id) else { return };
         if producer.batches.back().is_none_or(|last| last.base_offset() < ages.end) {
             producer.last_seen_ms = ages.last_seen_ms(id, producer, now_ms);
@@ -101,6 +102,7 @@ impl ProducerState {
     /// Takes the ages from the state `before` a truncation. Producers that it lacks had expired,
     /// unless their timestamps say otherwise.
     pub(crate) fn keep_ages(&mut self, before: &Self) {
+        self.pages = None;
         for (id, producer) in &mut self.producers {
             producer.last_seen_ms = match before.producers.get(id) {
                 Some(known) => known.last_seen_ms,

@@ -1,12 +1,12 @@
 //! A producer expires once, by the time of its last append, whatever has loaded or copied it. Until
-//! then, a quiet log's producers cost the checkpoints of other logs nothing.
+//! then, a quiet producer costs the checkpoints nothing.
 
 use std::path::Path;
 
 use ringlane_batch::{Offset, PartitionIndex, batches};
 use ringlane_reactor::Reactor;
 use ringlane_reactor::sim::{CrashKind, HostId, Options, Simulation};
-use ringlane_storage::{Log, LogConfig, LogManager, Origin};
+use ringlane_storage::{IoConfig, Log, LogConfig, LogManager, Origin};
 
 use crate::common::*;
 
@@ -88,13 +88,20 @@ async fn checkpoint_files(reactor: &Reactor) -> (u64, usize) {
     (own.len, files.iter().filter(|file| file.name.contains(".base")).count())
 }
 
+async fn manager_with_base(reactor: &Reactor, bytes: u64) -> LogManager {
+    let (manager, mut io) = (manager(reactor).await, IoConfig::default());
+    io.checkpoint_base_bytes = bytes;
+    manager.set_io_config(io);
+    manager
+}
+
 #[test]
 fn quiet_producers_are_written_once_and_survive_a_crash_at_any_step() {
     const PRODUCERS: usize = 3000;
     for cuts in 0.. {
         let (mut simulation, host) = world(Options::seed(cuts));
         let (manager, quiet, busy) = simulation.block_on(host, async |reactor: Reactor| {
-            let manager = manager(&reactor).await;
+            let manager = manager_with_base(&reactor, 256 << 10).await;
             let config = LogConfig { durable: false, ..LogConfig::default() };
             let quiet = Log::create(&manager, &dir(), KEY, config).await.unwrap();
             begin(&manager).await;
@@ -126,5 +133,73 @@ fn quiet_producers_are_written_once_and_survive_a_crash_at_any_step() {
         if ended.is_ok() {
             break;
         }
+    }
+}
+
+/// Returns a log with producers 0 to 999. The first half has two hours left.
+async fn crowded_log(reactor: &Reactor, base_bytes: u64) -> (LogManager, Log) {
+    let manager = manager_with_base(reactor, base_bytes).await;
+    let config = LogConfig { durable: false, ..LogConfig::default() };
+    let log = Log::create(&manager, &dir(), KEY, config).await.unwrap();
+    begin(&manager).await;
+    for id in 0..1000 {
+        append_aged(reactor, &log, id, (if id < 500 { 22 } else { 0 }, 900)).await;
+    }
+    (manager, log)
+}
+
+async fn append_next(reactor: &Reactor, log: &Log, id: i64) {
+    let known = log.producers().into_iter().find(|it| it.producer_id.0 == id);
+    let sequence = known.map_or(0, |it| it.last_sequence.0 + 1);
+    let now_ms = reactor.wall_clock_ms();
+    let mut bytes = batch_of(&[now_ms], 1, Some((id, 0, sequence)));
+    log.append(&mut bytes, EPOCH, Origin::Client, now_ms).await.unwrap();
+}
+
+#[test]
+fn the_checkpoint_of_a_busy_log_has_only_the_neighbours_of_its_busy_producers() {
+    for (base_bytes, expected) in [(0, 90_000..100_000), (16 << 10, 0..2000)] {
+        let (mut simulation, host) = world(Options::seed(1));
+        simulation.block_on(host, async move |reactor: Reactor| {
+            let (_manager, log) = crowded_log(&reactor, base_bytes).await;
+            for round in 0..20 {
+                append_next(&reactor, &log, 700).await;
+                log.checkpoint().await.unwrap();
+                let bytes = checkpoint_files(&reactor).await.0;
+                // Until then, writing the last producers again is cheaper than a new base.
+                assert!(round < 15 || expected.contains(&bytes), "{bytes} in round {round}");
+            }
+        });
+    }
+}
+
+#[test]
+fn a_busy_log_has_the_producers_of_its_last_checkpoint_after_a_crash_or_a_shutdown() {
+    for seed in 0..12 {
+        let (mut simulation, host) = world(Options::seed(seed));
+        let (manager, log) = simulation
+            .block_on(host, async |reactor: Reactor| crowded_log(&reactor, 16 << 10).await);
+        for round in 0..4 + seed {
+            simulation.jump_wall_clock(host, HOUR_MS / 4);
+            let log = log.clone();
+            simulation.block_on(host, async move |reactor: Reactor| {
+                for _ in 0..round % 4 {
+                    append_next(&reactor, &log, (reactor.random_u64() % 1100) as i64).await;
+                }
+                log.checkpoint().await.unwrap();
+            });
+        }
+        let before = simulation.block_on(host, async move |reactor: Reactor| {
+            let producers = log.producers();
+            assert_eq!(checkpoint_files(&reactor).await.1, 1, "seed {seed}");
+            assert!(seed % 3 != 0 || manager.close().await);
+            (producers, manager)
+        });
+        assert_eq!(before.0.len() < 1000, seed >= 4, "seed {seed}: half expire in two hours");
+        simulation.crash(host, CrashKind::Power);
+        let after = simulation.block_on(host, async |reactor: Reactor| {
+            open(&reactor, LogConfig::default()).await.producers()
+        });
+        assert!(after == before.0, "seed {seed}");
     }
 }

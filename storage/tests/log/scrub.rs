@@ -163,6 +163,7 @@ fn a_pass_keeps_to_its_rate_and_repeats() {
         let (logs, counted) = (log.clone(), passes.clone());
         let endless = scrubber(&reactor, 1 << 30);
         let count = move |_| counted.set(counted.get() + 1);
+        #[allow(deprecated, reason = "a released function keeps working")]
         let endless = async move { endless.run(|| vec![logs.clone()], count).await };
         let half_an_hour = Duration::from_secs(1800 + 60);
         assert!(reactor.timeout(half_an_hour, endless).await.is_err(), "it goes on");

@@ -22,9 +22,6 @@ pub(crate) use plan::{AskedPartition, Basis, FetchKind, Plan};
 /// (Kafka's `MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS`).
 const SAFE: Duration = Duration::from_secs(120);
 
-/// How many partitions the sessions of a shard have. Each takes some 500 bytes.
-const PARTITIONS_MAX: usize = 100_000;
-
 /// How exactly the time of a session's last use is known. Most fetches then change no index.
 const USE_RESOLUTION: Duration = Duration::from_secs(1);
 
@@ -88,12 +85,14 @@ pub(crate) struct FetchSessions {
     by_size: SortedSet<(usize, i32)>,
     partition_count: usize,
     partitions_max: usize,
+    /// The most partitions that were needed, beyond the limit, since the last sample.
+    refused_count: usize,
 }
 
 impl FetchSessions {
     /// Returns the sessions of `shard`, one of `shards`. Each has all `slots`, because a client
     /// needs a session on every core that it connects to.
-    pub(crate) fn new(shard: ShardId, shards: u16, slots: i32) -> Self {
+    pub(crate) fn new(shard: ShardId, shards: u16, slots: i32, partitions_max: usize) -> Self {
         let (own, shards) = (i32::from(shard.0), i32::from(shards));
         let id_count = (i32::MAX - 1) / shards;
         let first_id = own * id_count + 1;
@@ -104,13 +103,29 @@ impl FetchSessions {
             by_use: SortedSet::new(),
             by_size: SortedSet::new(),
             partition_count: 0,
-            partitions_max: PARTITIONS_MAX,
+            partitions_max,
+            refused_count: 0,
         }
     }
 
     /// Returns the number of sessions that were used too recently to be evicted for their age.
     pub(crate) fn count_in_use(&self, now: Instant) -> usize {
         self.by_use.iter().filter(|(used_at, _)| *used_at + SAFE >= now).count()
+    }
+
+    /// Returns the partitions of the sessions in use, or what a session has needed that found no
+    /// room since the last call.
+    pub(crate) fn take_partitions_wanted(&mut self, now: Instant) -> usize {
+        let in_use = self.sessions.values().filter(|(session, _)| session.used + SAFE >= now);
+        let count: usize = in_use.map(|(session, _)| session.size).sum();
+        count.max(std::mem::take(&mut self.refused_count))
+    }
+
+    /// Notes that a session of `size` partitions has found no room.
+    fn note_refusal(&mut self, size: usize) {
+        if self.partition_count + size > self.partitions_max {
+            self.refused_count = self.refused_count.max(self.partition_count + size);
+        }
     }
 
     /// Takes up a fetch, which names topics by their ids or by their names. Returns how it uses a
@@ -157,6 +172,7 @@ impl FetchSessions {
                 return Ok((SessionUse::None, plan));
             }
             if self.partition_count + plan.len() > self.partitions_max {
+                self.note_refusal(plan.len());
                 return Err(ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
             }
             self.insert(id, (FetchSession { used: now, size: plan.len(), ..session }, None));
@@ -216,7 +232,11 @@ impl FetchSessions {
     /// uses, then a smaller one (Kafka's `FetchSessionCacheShard.tryEvict`). Returns whether there
     /// is room.
     fn make_room(&mut self, size: usize, now: Instant) -> bool {
-        if self.sessions_max == 0 || size > self.partitions_max {
+        if self.sessions_max == 0 {
+            return false;
+        }
+        if size > self.partitions_max {
+            self.note_refusal(size);
             return false;
         }
         while self.sessions.len() >= self.sessions_max
@@ -225,7 +245,10 @@ impl FetchSessions {
             let unused = self.by_use.first().filter(|(used, _)| now - *used > SAFE);
             let smaller = self.by_size.first().filter(|(other, _)| *other < size);
             let evicted = unused.map(|(_, id)| *id).or(smaller.map(|(_, id)| *id));
-            let Some(id) = evicted else { return false };
+            let Some(id) = evicted else {
+                self.note_refusal(size);
+                return false;
+            };
             self.remove(id);
         }
         true

@@ -48,14 +48,18 @@ impl ClientsState {
         let (own_bytes, shared_bytes) = request_memory(config, shards);
         let request_bytes_max = config.socket_request_max_bytes.unsigned_abs().into();
         let slots = config.max_incremental_fetch_session_cache_slots;
+        let partitions_max = config.fetch_session_partitions_max as usize;
+        let fetch_sessions = FetchSessions::new(reactor.shard(), shards, slots, partitions_max);
+        let clients_max = config.telemetry_clients_max as usize;
+        let metrics = Instances::with_limits(clients_max, config.telemetry_kept_bytes_max as usize);
         Self {
             connections: connections::Connections::new(config),
             memory: Ledger::new(own_bytes as usize, memory, shared_bytes, request_bytes_max),
             limit_usage: RefCell::default(),
-            fetch_sessions: RefCell::new(FetchSessions::new(reactor.shard(), shards, slots)),
+            fetch_sessions: RefCell::new(fetch_sessions),
             planned_partitions: SharedPool::default(),
             quotas: ClientQuotas::new(config),
-            metrics: RefCell::default(),
+            metrics: RefCell::new(metrics),
             cpu_usage: Default::default(),
             decompressor: RefCell::default(),
             compute_order: AppendOrder::default(),

@@ -8,7 +8,7 @@ mod settings;
 mod unloaded;
 mod writes;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -19,6 +19,7 @@ use ringlane_sorted::SortedMap;
 use ringlane_wire::ErrorCode;
 
 use super::InterBrokerClient;
+use crate::config::BrokerConfig;
 use crate::coordinator::Coordinators;
 use crate::partition::PartitionKey;
 
@@ -42,6 +43,8 @@ pub(crate) struct ShareState {
     pub(crate) dead_letter_client: InterBrokerClient,
     /// Each queue holds a reference until its state is loaded.
     pub(crate) loading: Rc<()>,
+    /// The most queues that were loading at a time, since the last sample.
+    pub(crate) loading_peak: Cell<usize>,
     pub(crate) leases: claims::Leases,
     pub(crate) exits: claims::Exits,
     pub(crate) holds: RefCell<SortedMap<PartitionKey, holds::Hold>>,
@@ -57,6 +60,15 @@ pub(crate) struct ShareState {
 }
 
 impl ShareState {
+    pub(super) fn new(config: &BrokerConfig) -> Self {
+        let sessions = Sessions::with_partitions_max(config.share_session_partitions_max as usize);
+        Self { sessions: RefCell::new(sessions), ..Self::default() }
+    }
+
+    pub(crate) fn loading_count(&self) -> usize {
+        Rc::strong_count(&self.loading) - 1
+    }
+
     pub(crate) fn find(&self, group: &str, key: PartitionKey) -> Option<Rc<ShareQueue>> {
         self.queues.borrow().get(&key)?.get(group).cloned()
     }

@@ -12,7 +12,7 @@ const BY_ID: bool = true;
 
 /// Returns the sessions of a broker with one shard.
 fn sessions(slots: i32) -> FetchSessions {
-    FetchSessions::new(ShardId(0), 1, slots)
+    FetchSessions::new(ShardId(0), 1, slots, 100_000)
 }
 
 /// Returns a fetch that names these partitions of one topic.
@@ -231,7 +231,7 @@ fn unused_sessions_are_evicted_first_then_old_ones_by_larger_ones() {
 
 #[test]
 fn each_shard_has_all_slots_and_ids_of_its_own() {
-    let of = |shard| FetchSessions::new(ShardId(shard), 3, 4);
+    let of = |shard| FetchSessions::new(ShardId(shard), 3, 4, 100_000);
     let all = [of(0), of(1), of(2)];
     assert_eq!(all.each_ref().map(|sessions| sessions.sessions_max), [4, 4, 4]);
     assert!(all[0].ids.start > 0, "0 is no session");

@@ -89,7 +89,7 @@ async fn reassign(
     };
     let mut results = results.iter();
     let fate = |asked: Result<Reassignment, String>| match asked {
-        Ok(_) => results.next().map_or((ErrorCode::COORDINATOR_NOT_AVAILABLE, None), errors::fate),
+        Ok(_) => results.next().map_or((ErrorCode::REQUEST_TIMED_OUT, None), errors::fate),
         Err(text) => (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, Some(text)),
     };
     asked.into_iter().map(fate).collect()

@@ -43,7 +43,7 @@ pub(crate) async fn handle(request: Request<'_>) -> Handled {
     }
     let mut created = create(&request, mode, wanted).await.into_iter();
     let fates = refused.into_iter().map(|refused| {
-        let created = || created.next().unwrap_or((ErrorCode::COORDINATOR_NOT_AVAILABLE, None));
+        let created = || created.next().unwrap_or((ErrorCode::REQUEST_TIMED_OUT, None));
         refused.unwrap_or_else(created)
     });
     let fates: Vec<Fate> = fates.collect();

@@ -237,7 +237,7 @@ async fn create(request: &Request<'_>, wishes: Vec<Wish>, mode: Mode) -> Vec<Fat
         .map(|wish| configs::topic_entries(&settings, node.config(), &wish.configs))
         .collect();
     let Ok(Outcome::TopicsCreated(results)) = node.create_topics(wishes, mode).await else {
-        let unavailable = |_| Fate::Refused(ErrorCode::COORDINATOR_NOT_AVAILABLE, String::new());
+        let unavailable = |_| Fate::Refused(ErrorCode::REQUEST_TIMED_OUT, String::new());
         return configs.into_iter().map(unavailable).collect();
     };
     let fates = results.into_iter().zip(configs).map(|(result, configs)| match result {

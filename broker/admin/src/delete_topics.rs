@@ -49,7 +49,7 @@ pub(crate) async fn handle(request: Request<'_>) -> Handled {
         match node.catch_up().await {
             Ok(()) => asked = asked_of(&request, &node.image(), &message),
             Err(_) => asked.iter_mut().filter(|asked| asked.is_unknown()).for_each(|asked| {
-                asked.fate = refuse(ErrorCode::COORDINATOR_NOT_AVAILABLE, UNDECIDED);
+                asked.fate = refuse(ErrorCode::REQUEST_TIMED_OUT, UNDECIDED);
             }),
         }
     }
@@ -173,7 +173,7 @@ async fn delete(request: &Request<'_>, asked: &mut [Asked]) {
         asked.fate = match results.next() {
             Some(Ok(_name)) => continue,
             Some(Err(error)) => Err((errors::of_command(&error), error.to_string())),
-            None => refuse(ErrorCode::COORDINATOR_NOT_AVAILABLE, UNDECIDED),
+            None => refuse(ErrorCode::REQUEST_TIMED_OUT, UNDECIDED),
         };
     }
 }

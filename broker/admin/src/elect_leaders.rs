@@ -150,7 +150,7 @@ async fn elect(request: &Request<'_>, unclean: bool, ballots: &[Ballot<'_>]) -> 
     }
     let mut results = results.iter();
     let fate = |asked: &Result<PartitionId, String>| match asked {
-        Ok(_) => results.next().map_or((ErrorCode::COORDINATOR_NOT_AVAILABLE, None), errors::fate),
+        Ok(_) => results.next().map_or((ErrorCode::REQUEST_TIMED_OUT, None), errors::fate),
         Err(text) => (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, Some(text.clone())),
     };
     asked.map(fate).collect()

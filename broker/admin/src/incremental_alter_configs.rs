@@ -73,9 +73,7 @@ pub(crate) async fn alter(
         fate.unwrap_or_else(|| match results.next() {
             Some(Ok(())) => Ok(()),
             Some(Err(error)) => Err((errors::of_command(&error), error.to_string())),
-            None => {
-                Err((ErrorCode::COORDINATOR_NOT_AVAILABLE, "the controller cannot decide".into()))
-            }
+            None => Err((ErrorCode::REQUEST_TIMED_OUT, "the controller cannot decide".into())),
         })
     });
     let fates: Vec<Result<(), Refused>> = fates.collect();

@@ -26,7 +26,7 @@ pub(crate) async fn handle(request: Request<'_>) -> Handled {
     let (error_code, error_message) = match outcome {
         Ok(Outcome::Done) => (ErrorCode::NONE, None),
         Ok(Outcome::Refused(error)) => (errors::of_command(&error), Some(error.to_string())),
-        _ => (ErrorCode::COORDINATOR_NOT_AVAILABLE, None),
+        _ => (ErrorCode::REQUEST_TIMED_OUT, None),
     };
     request.caller.audit(Resource::CLUSTER, error_code, &|| json!({ "broker": broker.0 }));
     let error_message = error_message.as_deref();

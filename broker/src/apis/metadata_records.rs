@@ -12,7 +12,7 @@ pub(super) async fn alter(
     changes: Vec<RecordChange>,
 ) -> Result<(), (ErrorCode, String)> {
     let shard = &request.shard;
-    match cluster::submit_extension(shard, Extension::AlterRecords(changes)).await {
+    match cluster::forward_extension(shard, Extension::AlterRecords(changes)).await {
         Ok(Outcome::Done) => Ok(()),
         Ok(Outcome::Refused(CommandError::FeatureUpdateFailed(_))) => {
             let level = MetadataLevel::V2;

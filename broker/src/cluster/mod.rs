@@ -8,6 +8,7 @@
 pub(crate) mod calls;
 pub(crate) mod credentials;
 pub(crate) mod features;
+mod forwarding;
 mod handover;
 mod internal_topics;
 pub(crate) mod leadership;
@@ -39,6 +40,7 @@ use ringlane_controller::{
 use ringlane_reactor::{Instant, Queue};
 use tracing::error;
 
+pub(crate) use self::forwarding::Unanswered;
 use self::replaced_images::ReplacedImages;
 use crate::coordinator::internal_topic;
 use crate::shard::replication::throttles::CopyingCores;
@@ -225,7 +227,7 @@ async fn copying_cores(
 /// When the controller cannot decide it.
 pub(crate) async fn decide(
     shard: &Rc<Shard>,
-    mode: Mode,
+    (mode, unanswered): (Mode, Unanswered),
     build: impl FnOnce(&Controller) -> Command + Send + 'static,
 ) -> Result<Outcome, ControllerUnavailable> {
     let job = move |shard: &Rc<Shard>| {
@@ -238,7 +240,13 @@ pub(crate) async fn decide(
                 avoid_cordoned(&controller.image(), build(controller), is_internal);
             let outcome = match mode {
                 Mode::Validate => controller.validate(&command),
-                Mode::Carry => published(&shard, controller.submit(command).await).await?,
+                Mode::Carry if unanswered == Unanswered::Fails => {
+                    published(&shard, controller.submit(command).await).await?
+                }
+                Mode::Carry => {
+                    let submit = async || controller.submit(command.clone()).await;
+                    published(&shard, forwarding::submit(&shard, submit).await).await?
+                }
             };
             Ok(errors.merge(outcome))
         }
@@ -254,16 +262,48 @@ pub(crate) async fn submit(
     shard: &Rc<Shard>,
     command: Command,
 ) -> Result<Outcome, ControllerUnavailable> {
-    decide(shard, Mode::Carry, move |_| command).await
+    decide(shard, (Mode::Carry, Unanswered::Fails), move |_| command).await
 }
+
+/// Like [`decide`], for a client's request.
+///
+/// # Errors
+/// As [`decide`].
+pub(crate) async fn forward(
+    shard: &Rc<Shard>,
+    mode: Mode,
+    command: Command,
+) -> Result<Outcome, ControllerUnavailable> {
+    decide(shard, (mode, Unanswered::GoesToSuccessor), move |_| command).await
+}
+
+/// Like [`forward`], for an [`Extension`].
+///
+/// # Errors
+/// As [`decide`].
+pub(crate) async fn forward_extension(
+    shard: &Rc<Shard>,
+    extension: Extension,
+) -> Result<Outcome, ControllerUnavailable> {
+    let job = move |shard: &Rc<Shard>| {
+        let shard = shard.clone();
+        async move {
+            let submit = async || shard.controller().submit_extension(extension.clone()).await;
+            published(&shard, forwarding::submit(&shard, submit).await).await
+        }
+    };
+    shard.router.call(shard, CONTROLLER_SHARD, job).await
+}
+
+/// A command that changes nothing, and that controllers of every release know.
+pub(crate) const NO_CHANGE: Command = Command::DeleteTopics(Vec::new());
 
 /// Waits until this broker has applied every command that was committed before the call.
 ///
 /// # Errors
 /// As [`decide`].
 pub(crate) async fn catch_up(shard: &Rc<Shard>) -> Result<(), ControllerUnavailable> {
-    // It changes nothing, and controllers of every release know it.
-    submit(shard, Command::DeleteTopics(Vec::new())).await.map(drop)
+    submit(shard, NO_CHANGE).await.map(drop)
 }
 
 /// Waits for the latest settings, before a step that cannot be undone. Returns whether this broker

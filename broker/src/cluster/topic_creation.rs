@@ -7,7 +7,7 @@ use std::rc::Rc;
 pub(crate) use ringlane_admin::topic_creation::{Wish, is_controllers_name, is_legal_name};
 use ringlane_controller::{Command, NewTopic, Outcome};
 
-use super::{ControllerUnavailable, Mode};
+use super::{ControllerUnavailable, Mode, Unanswered};
 use crate::cluster;
 use crate::coordinator::internal_topic;
 use crate::shard::Shard;
@@ -21,6 +21,26 @@ pub(crate) async fn create(
     wishes: Vec<Wish>,
     mode: Mode,
 ) -> Result<Outcome, ControllerUnavailable> {
+    propose(shard, wishes, (mode, Unanswered::Fails)).await
+}
+
+/// Like [`create`], for a CreateTopics request.
+///
+/// # Errors
+/// When the controller cannot decide.
+pub(crate) async fn create_for_client(
+    shard: &Rc<Shard>,
+    wishes: Vec<Wish>,
+    mode: Mode,
+) -> Result<Outcome, ControllerUnavailable> {
+    propose(shard, wishes, (mode, Unanswered::GoesToSuccessor)).await
+}
+
+async fn propose(
+    shard: &Rc<Shard>,
+    wishes: Vec<Wish>,
+    how: (Mode, Unanswered),
+) -> Result<Outcome, ControllerUnavailable> {
     let build = move |controller: &ringlane_controller::Controller| {
         let topics = wishes.into_iter().map(|wish| NewTopic {
             name: wish.name,
@@ -32,7 +52,7 @@ pub(crate) async fn create(
         });
         Command::CreateTopics(topics.collect())
     };
-    cluster::decide(shard, mode, build).await
+    cluster::decide(shard, how, build).await
 }
 
 /// Makes topics that clients asked for without saying how (`num.partitions`, `default.replication.factor`).

@@ -48,6 +48,10 @@ const SUBMIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long an answer to a command may take once it was sent.
 pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// How long a controller that has handed over may still take to respond to a command.
+const HANDOVER_GRACE: Duration = Duration::from_millis(500);
+const REPLACED: &str = "another controller has become the active one";
+
 /// How often a controller that knows no active one looks again.
 pub(super) const LOOK_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -339,8 +343,7 @@ impl Node {
                 }
                 Err(RaftError::APIError(ClientWriteError::ForwardToLeader(forward))) => forward,
                 Err(RaftError::APIError(ClientWriteError::LogEntryDiscarded(_))) => {
-                    let why = "another controller has become the active one".to_owned();
-                    return Err(ControllerError::Unanswered(why));
+                    return Err(ControllerError::Unanswered(REPLACED.to_owned()));
                 }
                 Err(error) => return Err(stopped(error)),
             };
@@ -393,7 +396,20 @@ impl Node {
             return Ok(None);
         };
         let question = Question::Submit(CommandRecord::from(command));
-        match self.ask(id, &member, question).await {
+        // A controller whose host has died would hold the command until its connection times out.
+        let replaced = async {
+            loop {
+                self.replacement_of(id).await;
+                self.0.reactor.sleep(HANDOVER_GRACE).await;
+                if self.active().is_some_and(|(active, _)| active != id) {
+                    break;
+                }
+            }
+        };
+        let Either::First(response) = race(self.ask(id, &member, question), replaced).await else {
+            return Err(ControllerError::Unanswered(REPLACED.to_owned()));
+        };
+        match response {
             Ok(Reply::Applied { index, outcome }) => {
                 self.in_time(self.0.published.reach(index)).await?;
                 Ok(Some(outcome))

@@ -8,7 +8,7 @@ use openraft::rt::WatchReceiver;
 use ringlane_reactor::{Backoff, Instant};
 
 use super::election::{self, ELECTION_STEP};
-use super::node::{Inner, Node};
+use super::node::{Inner, LOOK_INTERVAL, Node};
 use super::store::identity::node_of;
 use crate::lease::{HEARTBEAT_INTERVAL, LATE, LEASE};
 
@@ -41,22 +41,30 @@ pub(super) async fn send_heartbeats(weak: Weak<Inner>) {
     let leads = |node: &Node| node.is_active() && node.membership().nodes().count() > 1;
     while wait_until(&weak, leads).await {
         let (mut elected, mut due, mut was_overloaded) = (None, Instant::default(), false);
-        let mut tick = None;
+        let (mut tick, mut is_announced) = (None, false);
         while let Some(node) = running(&weak).filter(leads) {
             let now = node.0.reactor.now();
-            node.0.lease.borrow_mut().woke(tick.replace(now + TICK).unwrap_or(now), now);
-            let acknowledged = node.acknowledged().unwrap_or(*elected.get_or_insert(now));
+            let elected = *elected.get_or_insert(now);
+            // The others name a new controller only once a request says that it has a majority.
+            if !is_announced && node.has_majority() {
+                (is_announced, due) = (true, now);
+            }
+            let is_new = now < elected + HEARTBEAT_INTERVAL;
+            let next_tick = now + if is_new && !is_announced { LOOK_INTERVAL } else { TICK };
+            node.0.lease.borrow_mut().woke(tick.replace(next_tick).unwrap_or(now), now);
+            let acknowledged = node.acknowledged().unwrap_or(elected);
             node.0.lease.borrow_mut().acknowledged(acknowledged, now);
             let lease = node.0.lease.borrow().length(acknowledged);
             log_change(&mut was_overloaded, lease);
             node.0.network.set_patient(lease > LEASE || now >= acknowledged + LATE);
             if now >= due && !is_silent(node.0.lease.borrow().end(acknowledged), now) {
-                due = now + (HEARTBEAT_INTERVAL - TICK / 2);
+                // At first, a slower request from before the majority can undo the announcement.
+                due = now + (if is_new { TICK } else { HEARTBEAT_INTERVAL } - TICK / 2);
                 if node.0.raft.trigger().heartbeat().await.is_err() {
                     return;
                 }
             }
-            let pause = node.0.reactor.sleep_until(now + TICK);
+            let pause = node.0.reactor.sleep_until(next_tick);
             drop(node);
             pause.await;
         }

@@ -93,9 +93,10 @@ async fn store(request: &Request, changes: Vec<ConfigChange>) -> Fate {
         return Ok(());
     }
     let alteration = ConfigAlteration { resource: ConfigResource::Broker(None), changes };
-    match cluster::submit(&request.shard, Command::AlterConfigs(vec![alteration])).await {
+    let command = Command::AlterConfigs(vec![alteration]);
+    match cluster::forward(&request.shard, cluster::Mode::Carry, command).await {
         Ok(Outcome::ConfigsAltered(results)) if results.iter().all(Result::is_ok) => Ok(()),
-        _ => Err((ErrorCode::COORDINATOR_NOT_AVAILABLE, "the controller cannot decide".to_owned())),
+        _ => Err((ErrorCode::REQUEST_TIMED_OUT, "the controller cannot decide".to_owned())),
     }
 }
 

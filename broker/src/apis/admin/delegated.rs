@@ -120,15 +120,16 @@ impl Node for Request {
     }
 
     fn decide(&self, mode: Mode, command: Command) -> Decision<'_> {
-        Box::pin(cluster::decide(&self.shard, mode, move |_| command))
+        Box::pin(cluster::forward(&self.shard, mode, command))
     }
 
     fn catch_up(&self) -> LocalFuture<'_, Result<(), ControllerUnavailable>> {
-        Box::pin(cluster::catch_up(&self.shard))
+        let nothing = cluster::forward(&self.shard, Mode::Carry, cluster::NO_CHANGE);
+        Box::pin(async { nothing.await.map(drop) })
     }
 
     fn create_topics(&self, wishes: Vec<Wish>, mode: Mode) -> Decision<'_> {
-        Box::pin(topic_creation::create(&self.shard, wishes, mode))
+        Box::pin(topic_creation::create_for_client(&self.shard, wishes, mode))
     }
 
     fn alter_records(&self, changes: Vec<RecordChange>) -> LocalFuture<'_, Result<(), Refused>> {

@@ -81,7 +81,7 @@ async fn update(request: &Request, message: &UpdateFeaturesRequest<'_>) -> Fate 
     match outcome {
         Ok(Outcome::Done) => (ErrorCode::NONE, None),
         Ok(Outcome::Refused(error)) => (errors::of_command(&error), Some(error.to_string())),
-        _ => (ErrorCode::COORDINATOR_NOT_AVAILABLE, None),
+        _ => (ErrorCode::REQUEST_TIMED_OUT, None),
     }
 }
 

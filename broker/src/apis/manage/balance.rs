@@ -52,7 +52,7 @@ async fn throttle(request: &Request, targets: Vec<(String, i32, Vec<i32>)>) -> R
     });
     let asked: Vec<_> = asked.collect();
     let command = Command::Reassign { may_change_replication: true, reassignments: asked.clone() };
-    let outcome = cluster::decide(shard, Mode::Validate, move |_| command).await;
+    let outcome = cluster::forward(shard, Mode::Validate, command).await;
     let results = if let Ok(Outcome::Reassigned(results)) = outcome { results } else { Vec::new() };
     if let Some((it, why)) = asked.iter().zip(results).find_map(|(it, r)| Some((it, r.err()?))) {
         let text = format!("{:.249}-{}: {why}", it.topic, it.partition.0);

@@ -1,12 +1,14 @@
 //! The planner: a pure function from a model to moves.
 //!
 //! In order, it empties leaving brokers, repairs the spread over racks, relieves full disks, and
-//! evens out replicas, leaders and cores. A later phase undoes nothing that an earlier one reached.
+//! evens out replicas, leaders, their successors and cores. A later phase undoes nothing that an
+//! earlier one reached.
 
 mod cores;
 mod leaders;
 mod replicas;
 mod scale;
+mod successors;
 
 use std::cmp::Reverse;
 
@@ -70,6 +72,9 @@ pub(crate) fn plan(before: &Model, goals: Goals) -> Plan {
     if let Some(tolerance) = goals.brokers {
         placer.rebalance(&order, tolerance);
         even_out_leaders(&mut placer, &order, tolerance);
+        if tolerance < WIDE_TOLERANCE {
+            successors::even_out(before, &mut placer.model, &order);
+        }
     }
     let Placer { model: after, reasons, notes, .. } = placer;
     let changed = order.iter().filter_map(|&at| {

@@ -219,6 +219,19 @@ fn topics_that_each_lead_on_one_broker_are_spread_without_a_copy() {
 }
 
 #[test]
+fn the_partitions_of_a_failed_broker_would_go_to_all_its_followers() {
+    let mut model = cluster("abc");
+    (0..36).for_each(|at| add(&mut model, &[at % 3, (at + 1) % 3, (at + 2) % 3], GIB, 0));
+    let planned = plan(&model, ALL);
+    assert!(planned.moves.iter().all(|it| it.bytes == 0 && it.from[0] == it.to[0]));
+    for (leader, successor) in [(0, 1), (0, 2), (1, 0), (1, 2), (2, 0), (2, 1)] {
+        let items = planned.after.items.iter();
+        assert_eq!(items.filter(|it| it.replicas[..2] == [leader, successor]).count(), 6);
+    }
+    assert_eq!(plan(&carried_out(planned), ALL).moves, []);
+}
+
+#[test]
 fn leaders_go_round_a_ring_if_no_two_brokers_can_exchange_them() {
     let mut model = cluster("aaa");
     (0..36).for_each(|at| add(&mut model, &[at / 12, (at / 12 + 1) % 3], GIB, 0));

@@ -29,6 +29,10 @@ const WRITE_ONCE_STEPS: [&str; 7] = [
     "sync-entry",
     "sync-entry-recovered",
 ];
+/// The targets of the events that keep idle state small, and their steps.
+const UPKEEP: [&str; 2] = ["ringlane::upkeep", "ringlane_storage::upkeep"];
+const UPKEEP_STEPS: [&str; 5] =
+    ["base", "base-recovered", "base-with-pages", "pages-recovered", "queue-unloaded"];
 /// A batch's step is the change from the route of the batch before it.
 const ROUTES: [&str; 5] = ["plain", "buffered", "queued", "cached", "direct"];
 
@@ -51,6 +55,7 @@ pub(crate) enum Counter {
     Client(Event),
     Replication(String),
     Storage(String),
+    Upkeep(String),
 }
 
 impl From<Fault> for Counter {
@@ -72,6 +77,7 @@ impl fmt::Display for Counter {
             Self::Client(event) => ("client", event.to_possible_value()),
             Self::Replication(cause) => return write!(f, "replication: {cause}"),
             Self::Storage(step) => return write!(f, "storage: {step}"),
+            Self::Upkeep(step) => return write!(f, "upkeep: {step}"),
         };
         write!(f, "{group}: {}", value.ok_or(fmt::Error)?.get_name())
     }
@@ -102,7 +108,8 @@ impl Coverage {
     pub fn install() {
         let filter = Targets::new()
             .with_target(REPLICATION_ERRORS, Level::TRACE)
-            .with_target(WRITE_ONCE, Level::TRACE);
+            .with_target(WRITE_ONCE, Level::TRACE)
+            .with_targets(UPKEEP.map(|target| (target, Level::TRACE)));
         let subscriber = tracing_subscriber::registry().with(CauseCounter).with(filter);
         _ = tracing::subscriber::set_global_default(subscriber);
     }
@@ -115,6 +122,7 @@ impl Coverage {
         let causes = causes.map(|cause| Counter::Replication((*cause).to_owned()));
         let changes = ROUTES.iter().flat_map(|from| ROUTES.map(|to| format!("route {from}>{to}")));
         let steps = changes.chain(WRITE_ONCE_STEPS.map(str::to_owned)).map(Counter::Storage);
+        let steps = steps.chain(UPKEEP_STEPS.map(|step| Counter::Upkeep(step.to_owned())));
         let mut counts = COUNTS.take();
         for counter in faults.chain(events).chain(causes).chain(steps) {
             counts.entry(counter).or_default();
@@ -135,7 +143,7 @@ impl fmt::Display for Coverage {
     }
 }
 
-/// Counts events by their field `cause` or `step`.
+/// Counts events by their field `cause`, `step` or `upkeep`.
 struct CauseCounter;
 
 impl<S: Subscriber> Layer<S> for CauseCounter {
@@ -150,6 +158,8 @@ impl Visit for CauseCounter {
             count(Counter::Replication(value.to_owned()));
         } else if field.name() == "step" {
             count(Counter::Storage(value.to_owned()));
+        } else if field.name() == "upkeep" {
+            count(Counter::Upkeep(value.to_owned()));
         }
     }
 

@@ -118,6 +118,19 @@ pub(crate) fn draw_reading(seed: u64) -> Vec<&'static str> {
     tail.into_iter().chain(rng.one_in(2).then_some(zero_copy)).collect()
 }
 
+/// In a third of the seeds, checkpoints have a base and idle queues are unloaded, although the logs
+/// are small and the runs are short.
+pub(crate) fn draw_upkeep(seed: u64) -> Vec<String> {
+    let mut rng = Rng::new(seed ^ 0x7570_6b65_6570);
+    if !rng.one_in(3) {
+        return Vec::new();
+    }
+    vec![
+        format!("ringlane.journal.checkpoint.base.bytes={}", 100 + rng.below(1000)),
+        format!("ringlane.share.partition.idle.ms={}", 200 + rng.below(1000)),
+    ]
+}
+
 pub(crate) fn draw_options(seed: u64, rng: &mut Rng) -> Options {
     let mut one_in = |n: u64| if rng.one_in(2) { 0 } else { n };
     let (slow_disk, slow, stall, reset) = (one_in(60), one_in(60), one_in(600), one_in(250));

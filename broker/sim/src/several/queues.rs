@@ -46,6 +46,12 @@ pub(super) async fn set_group(client: &ringlane_client::Client, group: &str, set
     }
 }
 
+/// One seed in four has the workload.
+pub(super) fn draw(seed: u64) -> Option<Rng> {
+    let mut rng = Rng::new(seed ^ 0x7175_6575_6573_0000);
+    rng.one_in(4).then_some(rng)
+}
+
 #[derive(Clone, Default)]
 pub(super) struct Queues {
     ledger: Rc<RefCell<Ledger>>,
@@ -54,11 +60,10 @@ pub(super) struct Queues {
 }
 
 impl Queues {
-    /// Starts the workload in one seed of four.
+    /// Starts the workload, if the seed has it.
     pub(super) fn start(brokers: &mut Brokers, work: &Work, replicas: i16) -> Self {
         let queues = Self::default();
-        let mut rng = Rng::new(brokers.simulation.seed() ^ 0x7175_6575_6573_0000);
-        if rng.one_in(4) {
+        if let Some(mut rng) = draw(brokers.simulation.seed()) {
             tracing::info!("starting a share group");
             configure(brokers);
             let ranges_max = if rng.one_in(4) { 3 } else { 10_000 };

@@ -31,7 +31,7 @@ use crate::cleanup;
 use crate::client::Client;
 use crate::faults::Fault;
 use crate::invariants::{Violation, bounded};
-use crate::seeds::{Outcome, draw_options, draw_reading, draw_shards, try_with};
+use crate::seeds::{Outcome, draw_options, draw_reading, draw_shards, draw_upkeep, try_with};
 use crate::transactions::Shop;
 use crate::workload::{Habits, Plan, Work, move_logs};
 use crate::writing::Writing;
@@ -134,6 +134,7 @@ fn draw_storage(brokers: &mut Brokers, rng: &mut Rng) {
     }
     let seed = brokers.simulation.seed();
     draw_reading(seed).into_iter().for_each(|setting| brokers.set(setting));
+    draw_upkeep(seed).iter().for_each(|setting| brokers.set(setting));
     Writing::of_seed(seed).settings.iter().for_each(|setting| brokers.set(setting));
 }
 
@@ -254,7 +255,9 @@ impl Clients {
         let posted = Posted::start(brokers, &work, replicas);
         super::library::start(brokers, &work, replicas);
         super::managed::start(brokers, &work, replicas_max);
-        super::tables::start(brokers, &work, replicas, shop.is_some());
+        if let Some(rng) = super::tables::draw(brokers.simulation.seed()) {
+            super::tables::start(brokers, &work, replicas, shop.is_some(), rng);
+        }
         Self { work, shop, cleaned, guarded, logins, queues, schemas, posted }
     }
 

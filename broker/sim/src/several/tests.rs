@@ -52,6 +52,7 @@ fn every_invariant_holds_while_passwords_and_tokens_change() {
 
 #[test]
 fn every_invariant_holds_with_iceberg_tables_and_the_rest_proxy() {
-    let has_both = |seed: &u64| super::tables::is_drawn(*seed) && super::rest::is_drawn(*seed);
+    let has_both =
+        |seed: &u64| super::tables::draw(*seed).is_some() && super::rest::is_drawn(*seed);
     assert!(try_run((0..).find(has_both).expect("some seed has both"), 3).is_some());
 }

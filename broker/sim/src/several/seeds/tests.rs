@@ -7,6 +7,8 @@ use ringlane_reactor::sim::Options;
 use super::{Run, standby, try_run};
 use crate::coverage::Coverage;
 use crate::faults::Fault;
+use crate::seeds::draw_upkeep;
+use crate::several::queues;
 use crate::tests::run_seeds;
 
 #[test]
@@ -22,13 +24,13 @@ fn every_two_kinds_of_faults_meet_in_some_seed() {
 }
 
 /// Injects each kind into a healthy cluster. The scenarios of `replication_errors` cover the rows
-/// of replication, and `writing` those of storage.
+/// of replication, and `writing` those of storage, and the next test those of upkeep.
 #[test]
 fn every_fault_and_every_reaction_of_clients_is_reached() {
     let all = Fault::value_variants().iter().copied();
     let (continuous, injected): (Vec<_>, Vec<_>) = all.partition(|fault| fault.is_continuous());
     let mut unreached = Coverage::take().unreached();
-    unreached.retain(|row| !row.starts_with("replication") && !row.starts_with("storage"));
+    unreached.retain(|row| row.starts_with("fault") || row.starts_with("client"));
     for seed in 0..30 {
         let is_due = |fault: &Fault| unreached.contains(&format!("fault: {fault}"));
         let due: Vec<Fault> = injected.iter().copied().filter(is_due).take(6).collect();
@@ -40,6 +42,23 @@ fn every_fault_and_every_reaction_of_clients_is_reached() {
             run.nemesis.pause();
         }
         run.verify();
+        let missed = Coverage::take().unreached();
+        unreached.retain(|row| missed.contains(row));
+        if unreached.is_empty() {
+            return;
+        }
+    }
+    panic!("never reached: {unreached:?}");
+}
+
+#[test]
+fn seeds_recover_from_a_checkpoints_base_and_unload_idle_queues() {
+    Coverage::install();
+    let mut unreached = Coverage::take().unreached();
+    unreached.retain(|row| row.starts_with("upkeep"));
+    let has_both = |seed: &u64| !draw_upkeep(*seed).is_empty() && queues::draw(*seed).is_some();
+    for seed in (0..).filter(has_both).take(12) {
+        assert!(try_run(seed, 3).is_some(), "seed {seed} breaks an invariant");
         let missed = Coverage::take().unreached();
         unreached.retain(|row| missed.contains(row));
         if unreached.is_empty() {

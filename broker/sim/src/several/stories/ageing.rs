@@ -2,6 +2,8 @@
 //!
 //! Wall clocks skip the idle hours. What expires by the monotonic clock has short settings instead.
 
+mod checkpoints;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -11,20 +13,19 @@ use ringlane_reactor::sim::{CrashKind, Options};
 
 use super::{TOPIC, insist, put_once, sum_of_metric};
 use crate::client::{
-    Acks, Client, Member, ProduceSpec, TopicSpec, TransactionalProducer, admin, batch_of,
+    Acks, Client, Member, PartitionDescription, ProduceSpec, TopicSpec, TransactionalProducer,
+    admin, batch_of,
 };
 use crate::several::{Brokers, queues};
+use checkpoints::Parts;
 
 const MONTHS: i32 = 4;
 /// Each broker crashes once a month, and the replicas are back where they were.
 const STEPS_IN_A_MONTH: i32 = 3;
 const PRODUCERS_IN_A_STEP: u64 = 30;
 const STEP_MS: i64 = 10 * 24 * 3_600_000;
-/// Longer than an idle queue stays loaded.
+/// Longer than an idle queue stays loaded, and than a checkpoint takes to come.
 const REST: Duration = Duration::from_secs(65);
-/// As in Kafka, a log keeps the leader epochs of all its records, and these logs delete none. Its
-/// buffered index entries vary, too. The producers of one step take 5,520 bytes.
-const EPOCH_BYTES_MAX: u64 = 1500;
 const COUNTS: [&str; 8] = [
     "ringlane_producer_ids",
     "ringlane_transactional_ids",
@@ -96,9 +97,15 @@ fn move_and_crash(brokers: &mut Brokers, step: i32) {
     brokers.wait_in_sync();
 }
 
-fn file_sizes(brokers: &Brokers, suffix: &str) -> Vec<u64> {
+fn files(brokers: &Brokers, suffix: &str) -> Vec<Vec<u8>> {
     let of_host = |host| brokers.simulation.disk_view(host).read_files(|it| it.ends_with(suffix));
-    brokers.members.iter().flat_map(|it| of_host(it.host)).map(|it| it.len() as u64).collect()
+    brokers.members.iter().flat_map(|it| of_host(it.host)).collect()
+}
+
+/// Returns how many leader epochs all replicas together have had.
+fn leader_epochs(brokers: &mut Brokers) -> u64 {
+    let of = |it: &PartitionDescription| (it.epoch as u64 + 1) * it.replicas.len() as u64;
+    brokers.wait_in_sync().iter().map(of).sum()
 }
 
 fn run_month(brokers: &mut Brokers, month: i32) -> BTreeMap<&'static str, u64> {
@@ -107,11 +114,22 @@ fn run_month(brokers: &mut Brokers, month: i32) -> BTreeMap<&'static str, u64> {
         brokers.simulation.run_for(Duration::from_secs(2));
         move_and_crash(brokers, step);
         brokers.client(move |client| run_clients(client, step));
+        // A checkpoint must come before the clocks skip, as it would in ten real days: a crash
+        // dates what it replays by the restart. What the month's first step leaves expires anyway.
+        if step % STEPS_IN_A_MONTH > 0 {
+            brokers.simulation.run_for(REST);
+        }
     }
-    brokers.simulation.run_for(REST);
     let mut sizes = BTreeMap::from(COUNTS.map(|name| (name, sum_of_metric(brokers, name))));
-    sizes.insert("checkpoints", file_sizes(brokers, ".checkpoint").iter().sum());
-    sizes.insert("snapshot", file_sizes(brokers, ".snapshot").into_iter().max().unwrap_or(0));
+    let mut parts = Parts::default();
+    files(brokers, ".checkpoint").iter().for_each(|file| parts.add(file));
+    // As in Kafka, a log keeps the leader epochs of all its records, and these logs delete none.
+    assert!(parts.epoch_count <= leader_epochs(brokers), "month {month}: {parts:?}");
+    sizes.insert("checkpoints: producers", parts.producer_bytes);
+    sizes.insert("checkpoints: index entries", parts.index_bytes);
+    sizes.insert("checkpoints: the rest, without leader epochs", parts.other_bytes);
+    let snapshots = files(brokers, ".snapshot").into_iter().map(|file| file.len() as u64);
+    sizes.insert("snapshot", snapshots.max().unwrap_or(0));
     sizes
 }
 
@@ -123,7 +141,6 @@ fn nothing_grows_over_months_of_short_lived_clients() {
     assert_eq!(last["ringlane_producer_ids"], 2 * PRODUCERS_IN_A_STEP, "{months:#?}");
     assert_eq!(last["ringlane_share_loaded_partitions"], 0, "{months:#?}");
     for (name, size) in last {
-        let allowance = if *name == "checkpoints" { EPOCH_BYTES_MAX } else { 0 };
-        assert!(*size <= second[name] + allowance, "{name} has grown: {months:#?}");
+        assert!(*size <= second[name], "{name} has grown: {months:#?}");
     }
 }

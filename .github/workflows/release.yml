@@ -36,7 +36,8 @@ jobs:
           apt-get install -y -qq --no-install-recommends buildah busybox curl dpkg-dev
         env:
           DEBIAN_FRONTEND: noninteractive
-      - run: broker/packaging/release --out target/packages "$GITHUB_REF_NAME"
+      # The profile whose binaries a release tests and measures.
+      - run: broker/packaging/release --profile release --out target/packages "$GITHUB_REF_NAME"
       - uses: actions/upload-artifact@v7
         with:
           name: ${{ matrix.runner }}

@@ -30,8 +30,9 @@ pub(crate) struct CheckpointPart {
     recorded_segment: Offset,
     /// The last record that is on disk, and the one before. A truncation begins at one of them.
     records: [Option<Arc<CheckpointRecord>>; 2],
-    /// Producer snapshots taken when segments rolled, for the next round to write.
-    snapshots_waiting: UnwrittenSnapshots,
+    /// Producer snapshots taken when segments rolled, for the next round to write. Not a `Vec`,
+    /// whose capacity every idle log would pay for.
+    snapshots_waiting: Box<[(Offset, Vec<u8>)]>,
 }
 
 impl Default for CheckpointPart {
@@ -41,7 +42,7 @@ impl Default for CheckpointPart {
             is_closing: false,
             recorded_segment: Offset::ZERO,
             records: [None, None],
-            snapshots_waiting: Vec::new(),
+            snapshots_waiting: Box::default(),
         }
     }
 }
@@ -54,7 +55,7 @@ impl CheckpointPart {
             is_closing: self.is_closing,
             recorded_segment: first,
             records: [None, None],
-            snapshots_waiting: snapshots,
+            snapshots_waiting: snapshots.into(),
         };
     }
 
@@ -107,11 +108,17 @@ impl CheckpointPart {
     }
 
     pub(crate) fn add_snapshot(&mut self, offset: Offset, snapshot: Vec<u8>) {
-        self.snapshots_waiting.push((offset, snapshot));
+        self.change_snapshots(|waiting| waiting.push((offset, snapshot)));
     }
 
     pub(crate) fn forget_snapshots_before(&mut self, base: Offset) {
-        self.snapshots_waiting.retain(|(offset, _)| *offset >= base);
+        self.change_snapshots(|waiting| waiting.retain(|(offset, _)| *offset >= base));
+    }
+
+    fn change_snapshots(&mut self, change: impl FnOnce(&mut UnwrittenSnapshots)) {
+        let mut waiting = std::mem::take(&mut self.snapshots_waiting).into_vec();
+        change(&mut waiting);
+        self.snapshots_waiting = waiting.into();
     }
 
     /// Returns whether the next round has something to write.
@@ -389,7 +396,7 @@ impl LogState {
             truncations: self.truncation.count(),
             needs_groups_from: self.truncation.entry().map(|(_, mark)| mark),
         };
-        Ok(Some(BegunCheckpoint { plan, snapshots: self.checkpoint.snapshots_waiting.clone() }))
+        Ok(Some(BegunCheckpoint { plan, snapshots: self.checkpoint.snapshots_waiting.to_vec() }))
     }
 
     /// Returns whether the files have everything in the plan.
@@ -462,7 +469,7 @@ impl LogState {
         self.checkpoint.recorded_segment = plan.record.segment_base;
         self.checkpoint.add_record(&plan.record);
         self.snapshots.extend(&plan.snapshots);
-        self.checkpoint.snapshots_waiting.retain(|(offset, _)| !plan.snapshots.contains(offset));
+        self.checkpoint.change_snapshots(|all| all.retain(|it| !plan.snapshots.contains(&it.0)));
         // Every segment keeps the snapshot at its base, for truncations.
         let bases: Vec<Offset> = self.segments.iter().map(|segment| segment.base).collect();
         let needed = |offset: &Offset| bases.binary_search(offset).is_ok();

@@ -166,4 +166,6 @@ fn the_longest_silent_clients_are_evicted_at_the_byte_limit() {
         instances.push(id, vec![value(&name, client.into())]);
     }
     assert_eq!(numbers(&mut instances, at(5)), [3.0, 4.0]);
+    let reached = [(); 2].map(|()| instances.take_bytes_peak() > instances::BYTES_MAX);
+    assert_eq!(reached, [true, false], "the gauge shows an eviction once");
 }

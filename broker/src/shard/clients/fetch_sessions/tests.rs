@@ -250,4 +250,6 @@ fn sessions_keep_a_bounded_number_of_partitions() {
     let grown = begin(&mut sessions, &request(first, 1, &[5]), BY_NAME);
     assert_eq!(grown.err(), Some(ErrorCode::FETCH_SESSION_ID_NOT_FOUND));
     assert_eq!(sessions.partition_count, 5);
+    let samples = [(); 2].map(|()| sessions.take_partitions_wanted(NOW));
+    assert_eq!(samples, [11, 5], "the gauge shows a refusal once");
 }

@@ -594,7 +594,7 @@ settings! {
     fixed share_loading_partitions_max: i32 = 10_000, "ringlane.share.max.loading.partitions", within(1, i32::MAX),
         "Maximum number of share partitions whose state a shard loads at a time.";
     fixed share_partition_idle_ms: i32 = 60_000, "ringlane.share.partition.idle.ms", within(100, i32::MAX),
-        "A share partition leaves the memory at most this long after its last use.";
+        "Time after which an unused share partition without pending records is unloaded.";
     fixed share_partition_max_waiting_ranges: i32 = 10_000,
         "ringlane.share.partition.max.waiting.ranges", within(1, 20_000),
         "Maximum number of offset ranges that a share partition tracks for delayed records and \

@@ -13,11 +13,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// What happens to a command to which the active controller does not respond.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Unanswered {
+pub(crate) enum OnFailover {
     /// It fails, and the caller decides.
-    Fails,
+    Fail,
     /// It is sent once more, to the next active controller.
-    GoesToSuccessor,
+    Resend,
 }
 
 /// Calls `submit` on the controller's shard. It is never repeated at the same controller, where the

@@ -40,7 +40,7 @@ use ringlane_controller::{
 use ringlane_reactor::{Instant, Queue};
 use tracing::error;
 
-pub(crate) use self::forwarding::Unanswered;
+pub(crate) use self::forwarding::OnFailover;
 use self::replaced_images::ReplacedImages;
 use crate::coordinator::internal_topic;
 use crate::shard::replication::throttles::CopyingCores;
@@ -227,7 +227,7 @@ async fn copying_cores(
 /// When the controller cannot decide it.
 pub(crate) async fn decide(
     shard: &Rc<Shard>,
-    (mode, unanswered): (Mode, Unanswered),
+    (mode, on_failover): (Mode, OnFailover),
     build: impl FnOnce(&Controller) -> Command + Send + 'static,
 ) -> Result<Outcome, ControllerUnavailable> {
     let job = move |shard: &Rc<Shard>| {
@@ -240,7 +240,7 @@ pub(crate) async fn decide(
                 avoid_cordoned(&controller.image(), build(controller), is_internal);
             let outcome = match mode {
                 Mode::Validate => controller.validate(&command),
-                Mode::Carry if unanswered == Unanswered::Fails => {
+                Mode::Carry if on_failover == OnFailover::Fail => {
                     published(&shard, controller.submit(command).await).await?
                 }
                 Mode::Carry => {
@@ -262,7 +262,7 @@ pub(crate) async fn submit(
     shard: &Rc<Shard>,
     command: Command,
 ) -> Result<Outcome, ControllerUnavailable> {
-    decide(shard, (Mode::Carry, Unanswered::Fails), move |_| command).await
+    decide(shard, (Mode::Carry, OnFailover::Fail), move |_| command).await
 }
 
 /// Like [`decide`], for a client's request.
@@ -274,7 +274,7 @@ pub(crate) async fn forward(
     mode: Mode,
     command: Command,
 ) -> Result<Outcome, ControllerUnavailable> {
-    decide(shard, (mode, Unanswered::GoesToSuccessor), move |_| command).await
+    decide(shard, (mode, OnFailover::Resend), move |_| command).await
 }
 
 /// Like [`forward`], for an [`Extension`].

@@ -7,7 +7,7 @@ use std::rc::Rc;
 pub(crate) use ringlane_admin::topic_creation::{Wish, is_controllers_name, is_legal_name};
 use ringlane_controller::{Command, NewTopic, Outcome};
 
-use super::{ControllerUnavailable, Mode, Unanswered};
+use super::{ControllerUnavailable, Mode, OnFailover};
 use crate::cluster;
 use crate::coordinator::internal_topic;
 use crate::shard::Shard;
@@ -21,7 +21,7 @@ pub(crate) async fn create(
     wishes: Vec<Wish>,
     mode: Mode,
 ) -> Result<Outcome, ControllerUnavailable> {
-    propose(shard, wishes, (mode, Unanswered::Fails)).await
+    propose(shard, wishes, (mode, OnFailover::Fail)).await
 }
 
 /// Like [`create`], for a CreateTopics request.
@@ -33,13 +33,13 @@ pub(crate) async fn create_for_client(
     wishes: Vec<Wish>,
     mode: Mode,
 ) -> Result<Outcome, ControllerUnavailable> {
-    propose(shard, wishes, (mode, Unanswered::GoesToSuccessor)).await
+    propose(shard, wishes, (mode, OnFailover::Resend)).await
 }
 
 async fn propose(
     shard: &Rc<Shard>,
     wishes: Vec<Wish>,
-    how: (Mode, Unanswered),
+    how: (Mode, OnFailover),
 ) -> Result<Outcome, ControllerUnavailable> {
     let build = move |controller: &ringlane_controller::Controller| {
         let topics = wishes.into_iter().map(|wish| NewTopic {

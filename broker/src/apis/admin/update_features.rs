@@ -74,9 +74,9 @@ async fn update(request: &Request, message: &UpdateFeaturesRequest<'_>) -> Fate 
         return (ErrorCode::NONE, None);
     }
     let outcome = if metadata >= MetadataLevel::V2 {
-        cluster::submit_extension(shard, Extension::FinalizeFeatures(levels)).await
+        cluster::forward_extension(shard, Extension::FinalizeFeatures(levels)).await
     } else {
-        cluster::submit(shard, Command::UpdateFeatures(levels)).await
+        cluster::forward(shard, cluster::Mode::Carry, Command::UpdateFeatures(levels)).await
     };
     match outcome {
         Ok(Outcome::Done) => (ErrorCode::NONE, None),

@@ -123,7 +123,10 @@ public class Queues {
     static long take(ShareConsumer<String, String> consumer, String expected, AcknowledgeType type)
         throws Exception {
         List<ConsumerRecord<String, String>> records = new ArrayList<>();
-        await(() -> records.addAll(consumer.poll(POLL).records(new TopicPartition(name, 0))));
+        // A poll that starts just as a response arrives makes the client fetch the next record too,
+        // which then overtakes a released one. So one poll must outlast the fetch.
+        var timeout = Duration.ofSeconds(30);
+        await(() -> records.addAll(consumer.poll(timeout).records(new TopicPartition(name, 0))));
         long arrived = System.currentTimeMillis();
         var record = records.get(0);
         expect(expected, record.value() + "/" + record.deliveryCount().orElseThrow());

@@ -27,6 +27,7 @@ use crate::journal::{DurabilityListener, EntryHead, EntryKind, JournalError, Res
 use crate::kafka_files::names::FileKind;
 use crate::kafka_files::producer_snapshot;
 use crate::manager::LogManager;
+use crate::manager::opening::require_journal;
 use crate::manager::reserve::claim_space;
 use crate::producer_state::Verdict;
 use crate::producer_state::verification::VerificationGuard;
@@ -453,6 +454,10 @@ async fn reopen_active(log: &Log) -> Result<(), AppendError> {
 /// Reserves space in the journal for a batch of a durable log.
 async fn reserve(log: &Log, len: usize) -> Result<Reservation, AppendError> {
     let manager = log.0.manager();
+    Box::pin(require_journal(&manager)).await.map_err(|error| match error.is_shortage() {
+        true => AppendError::StorageFull,
+        false => AppendError::Offline(error.to_string()),
+    })?;
     let journal = manager.journal().await.map_err(AppendError::Offline)?;
     match unless_interrupted(log, journal.reserve(len)).await? {
         Ok(reservation) => Ok(reservation),

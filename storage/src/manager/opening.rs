@@ -16,6 +16,8 @@ use crate::journal::{Extent, Journal, grow, journal_directory, remove_journal};
 #[derive(Default)]
 pub(super) struct DeferredJournal {
     is_pending: Cell<bool>,
+    /// A log has asked for the journal, and may not be in the manager's list yet.
+    was_required: Cell<bool>,
     /// Held while it is being opened.
     mutex: Semaphore,
 }
@@ -48,6 +50,16 @@ pub(super) async fn open_journal(manager: &LogManager) -> Result<(), StorageErro
     if !(manager.io().defers_journal && is_unused) {
         return open_journal_files(manager).await;
     }
+    defer_journal(manager).await?;
+    if !manager.0.deferred_journal.was_required.get() {
+        return Ok(());
+    }
+    // A log that is being created has asked too early. A full disk must not fail the directory for
+    // it: its next creation or durable append asks again.
+    require_journal(manager).await.or_else(|error| error.is_shortage().then_some(()).ok_or(error))
+}
+
+async fn defer_journal(manager: &LogManager) -> Result<(), StorageError> {
     let _guard = manager.0.deferred_journal.mutex.acquire().await;
     manager.0.deferred_journal.is_pending.set(true);
     remove_journal(&manager.0.disk, &journal_directory(&manager.0.directory), manager.0.shard)
@@ -61,6 +73,7 @@ pub(super) async fn open_journal(manager: &LogManager) -> Result<(), StorageErro
 /// # Errors
 /// The disk's. It may be tried again.
 pub(crate) async fn require_journal(manager: &LogManager) -> Result<(), StorageError> {
+    manager.0.deferred_journal.was_required.set(true);
     if !manager.0.deferred_journal.is_pending.get() {
         return Ok(());
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use ringlane_batch::{BatchHeader, Offset, PartitionIndex};
 use ringlane_reactor::sim::{CrashKind, DiskFaults, HostId, Options, Simulation};
-use ringlane_reactor::{OpenOptions, Reactor};
+use ringlane_reactor::{OpenOptions, Queue, Reactor};
 use ringlane_storage::inspect::{LogRecovery, PartitionPath, log_recoveries};
 use ringlane_storage::{
     AppendError, IoConfig, Log, LogConfig, LogManager, LogManagerConfig, Origin, SegmentWriter,
@@ -252,6 +252,26 @@ fn a_deferred_journal_is_created_for_the_first_log_and_protects_it() {
     simulation.block_on(host, |reactor| async move {
         assert_eq!(open(&reactor, LogConfig::default()).await.log_end().0, 1);
     });
+}
+
+#[test]
+fn a_log_that_is_being_created_while_its_journal_is_deferred_takes_appends() {
+    for seed in 0..20 {
+        let (mut simulation, host) = world(Options::seed(seed));
+        simulation.block_on(host, |reactor| async move {
+            let (manager, mut io) = (manager(&reactor).await, IoConfig::default());
+            io.defers_journal = true;
+            manager.set_io_config(io);
+            manager.checkpoint_recovered_logs().await.unwrap();
+            let starting = manager.clone();
+            let startup = async move { starting.open_journal().await.unwrap() };
+            let _startup = reactor.spawn(Queue::Client, startup);
+            let log = Log::create(&manager, &dir(), KEY, LogConfig::default()).await.unwrap();
+            let appended = reactor.timeout(Duration::from_secs(60), append(&log, batch(1))).await;
+            assert!(appended.is_ok(), "the journal was never opened");
+            durable(&log).await;
+        });
+    }
 }
 
 #[test]

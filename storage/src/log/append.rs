@@ -454,10 +454,12 @@ async fn reopen_active(log: &Log) -> Result<(), AppendError> {
 /// Reserves space in the journal for a batch of a durable log.
 async fn reserve(log: &Log, len: usize) -> Result<Reservation, AppendError> {
     let manager = log.0.manager();
-    Box::pin(require_journal(&manager)).await.map_err(|error| match error.is_shortage() {
-        true => AppendError::StorageFull,
-        false => AppendError::Offline(error.to_string()),
-    })?;
+    if manager.0.journal.get().is_none() {
+        Box::pin(require_journal(&manager)).await.map_err(|error| match error.is_shortage() {
+            true => AppendError::StorageFull,
+            false => AppendError::Offline(error.to_string()),
+        })?;
+    }
     let journal = manager.journal().await.map_err(AppendError::Offline)?;
     match unless_interrupted(log, journal.reserve(len)).await? {
         Ok(reservation) => Ok(reservation),

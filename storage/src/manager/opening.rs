@@ -4,8 +4,9 @@
 use std::cell::Cell;
 use std::io;
 use std::rc::{Rc, Weak};
+use std::time::Duration;
 
-use ringlane_reactor::{Semaphore, oneshot};
+use ringlane_reactor::{Backoff, Reactor, Semaphore, oneshot};
 
 use super::reserve::{claim_space, restore_reserve};
 use super::{LogManager, ManagerShared};
@@ -54,9 +55,31 @@ pub(super) async fn open_journal(manager: &LogManager) -> Result<(), StorageErro
     if !manager.0.deferred_journal.was_required.get() {
         return Ok(());
     }
-    // A log that is being created has asked too early. A full disk must not fail the directory for
-    // it: its next creation or durable append asks again.
-    require_journal(manager).await.or_else(|error| error.is_shortage().then_some(()).ok_or(error))
+    // A log that is being created has asked too early. A full disk must not fail the directory.
+    match require_journal(manager).await {
+        Err(error) if error.is_shortage() => {
+            tracing::warn!("a new log has no journal until that can be created: {error}");
+            let (reactor, weak) = (manager.0.reactor.clone(), Rc::downgrade(&manager.0));
+            manager.spawn_background(open_after_shortage(reactor, weak));
+            Ok(())
+        }
+        opened => opened,
+    }
+}
+
+async fn open_after_shortage(reactor: Reactor, manager: Weak<ManagerShared>) {
+    let mut backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
+    loop {
+        reactor.sleep(backoff.next_delay()).await;
+        let Some(manager) = manager.upgrade().map(LogManager).filter(LogManager::is_online) else {
+            return;
+        };
+        match require_journal(&manager).await {
+            Ok(()) => return,
+            Err(error) if error.is_shortage() => {}
+            Err(error) => return manager.take_offline(&error.to_string()),
+        }
+    }
 }
 
 async fn defer_journal(manager: &LogManager) -> Result<(), StorageError> {

@@ -275,6 +275,38 @@ fn a_log_that_is_being_created_while_its_journal_is_deferred_takes_appends() {
 }
 
 #[test]
+fn a_deferred_journal_that_a_log_needs_is_opened_when_the_disk_has_space_again() {
+    let (mut simulation, host) = world(Options::seed(1));
+    let small = DiskFaults { capacity_bytes: 1 << 20, ..DiskFaults::default() };
+    simulation.set_disk_faults(host, small);
+    let (_manager, log) = simulation.block_on(host, |reactor| async move {
+        let (mut config, mut io) = (manager_config(), IoConfig::default());
+        (config.journal.file_bytes, io.defers_journal) = (2 << 20, true);
+        reactor.disk().create_dir_all(Path::new(DATA)).await.unwrap();
+        let (data, once) = (Path::new(DATA), WriteOnceConfig::default());
+        let manager = LogManager::with_write_once(&reactor, data, Arc::default(), config, once);
+        manager.set_io_config(io);
+        manager.checkpoint_recovered_logs().await.unwrap();
+        let starting = manager.clone();
+        let startup = reactor.spawn(Queue::Client, async move { starting.open_journal().await });
+        let log = Log::create(&manager, &dir(), KEY, LogConfig::default()).await.unwrap();
+        startup.await.expect("a full disk does not fail the directory");
+        let refused = log.append(&mut batch(1), EPOCH, Origin::Client, 0).await;
+        assert!(matches!(refused, Err(AppendError::StorageFull)), "{refused:?}");
+        (manager, log)
+    });
+    simulation.set_disk_faults(host, DiskFaults::default());
+    simulation.block_on(host, |reactor| async move {
+        // Truncations and checkpoints need the journal too, so it must not wait for an append.
+        reactor.sleep(Duration::from_secs(60)).await;
+        let file = reactor.disk().read(Path::new("/data/journal/shard-0-0.journal"), 4 << 20).await;
+        assert_eq!(file.ok().map(|bytes| bytes.len()), Some(2 << 20));
+        append(&log, batch(1)).await;
+        durable(&log).await;
+    });
+}
+
+#[test]
 fn appends_wait_for_the_disk_and_checkpoints_follow_them() {
     run(|reactor| async move {
         let (_, log) = create(&reactor, SegmentWriter::Cached).await;

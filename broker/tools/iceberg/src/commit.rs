@@ -20,7 +20,7 @@ use crate::format::metadata::{
     MAIN, Metadata, POSITION, POSITION_SEQUENCE, Properties, Reference, Snapshot,
 };
 use crate::merge::merge;
-use crate::table::Table;
+use crate::table::{SWEPT_BEFORE, Table};
 
 const TIMEOUT: Duration = Duration::from_secs(120);
 /// After this time, the log and `status` say why a commit is being retried.
@@ -43,6 +43,8 @@ pub(crate) struct Stamp {
     pub(crate) position: String,
     pub(crate) summary: Properties,
     pub(crate) properties: Properties,
+    /// For dead letters, [`SWEPT_BEFORE`] of the main table, which covers the files of both.
+    pub(crate) main_swept_before_ms: Option<i64>,
 }
 
 pub(crate) fn new_snapshot_id(reactor: &Reactor) -> i64 {
@@ -121,8 +123,11 @@ async fn try_append(
         }
     };
     manifests.retain(ManifestFile::has_live_files);
+    // A sweep that is still running may delete a file with an earlier time in its name.
+    let swept_before_ms = base.property(SWEPT_BEFORE).max(stamp.main_swept_before_ms);
+    let created_ms = reactor.wall_clock_ms().max(swept_before_ms.unwrap_or(0));
     if may_merge {
-        merge(table, base, &snapshot, &mut manifests).await?;
+        merge(table, base, &snapshot, created_ms, &mut manifests).await?;
     }
     if let Some(Added { manifest, .. }) = added {
         let (sequence_number, min_sequence_number) =
@@ -132,7 +137,7 @@ async fn try_append(
     }
     let list = manifest_list::write(&snapshot, &manifests, files.sync_marker());
     snapshot.manifest_list =
-        files.write((Directory::Metadata, table.now_ms(), "-list.avro"), list).await?;
+        files.write((Directory::Metadata, created_ms, "-list.avro"), list).await?;
     let parent =
         json!({ "type": "assert-ref-snapshot-id", "ref": MAIN, "snapshot-id": base.head_id() });
     table.commit(vec![parent], updates(base, &snapshot, &stamp.properties)).await

@@ -19,7 +19,7 @@ use crate::format::partition::Term;
 use crate::format::transform::Transform;
 use crate::position::Position;
 use crate::settings::TableName;
-use crate::table::Table;
+use crate::table::{SWEPT_BEFORE, Table};
 
 /// The position of a dead-letter table: the last commit of the main table that it has.
 #[derive(Deserialize, Serialize)]
@@ -72,12 +72,17 @@ pub(crate) async fn publish(main: &Table, metadata: &Metadata) -> Result<(), Err
     };
     let (table_uuid, sequence_number) = (main.uuid.clone(), pending.sequence_number);
     let position = json!(Published { table_uuid, sequence_number }).to_string();
+    let main_swept_before_ms = metadata.property(SWEPT_BEFORE);
     let decide = |metadata: &Metadata| {
         let has_it = |last: Published| {
             last.table_uuid == main.uuid && last.sequence_number >= sequence_number
         };
         let is_due = !published(&table, metadata)?.is_some_and(has_it);
-        Ok(is_due.then(|| Stamp { position: position.clone(), ..Stamp::default() }))
+        Ok(is_due.then(|| Stamp {
+            position: position.clone(),
+            main_swept_before_ms,
+            ..Stamp::default()
+        }))
     };
     if decide(&table.metadata())?.is_none() {
         return Ok(());

@@ -43,6 +43,7 @@ pub(crate) async fn merge(
     table: &Table,
     metadata: &Metadata,
     snapshot: &Snapshot,
+    created_ms: i64,
     manifests: &mut Vec<ManifestFile>,
 ) -> Result<(), Error> {
     let (files, schema) = (table.files().await?, metadata.schema()?);
@@ -59,7 +60,7 @@ pub(crate) async fn merge(
         table.context.reactor.yield_if_due().await;
     }
     let (bytes, merged) = writer.finish();
-    let path = files.write((Directory::Metadata, table.now_ms(), manifest::SUFFIX), bytes).await?;
+    let path = files.write((Directory::Metadata, created_ms, manifest::SUFFIX), bytes).await?;
     chosen.iter().rev().for_each(|at| drop(manifests.remove(*at)));
     manifests
         .insert(first, ManifestFile { path, sequence_number: snapshot.sequence_number, ..merged });

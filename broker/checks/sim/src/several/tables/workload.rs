@@ -10,6 +10,8 @@
 mod catalog;
 #[cfg(test)]
 mod stops;
+#[cfg(test)]
+mod sweeps;
 
 use std::collections::BTreeMap;
 use std::future::pending;

@@ -130,8 +130,8 @@ fn partition(
         leader_epoch: partition.leader_epoch.0,
         replica_nodes: replicas.map(|broker| broker.0).collect(),
         isr_nodes: partition.isr.iter().map(|broker| broker.0).collect(),
-        // A single replica in sync is all that a partition has: nobody else is eligible.
-        eligible_leader_replicas: Some(Vec::new()),
+        eligible_leader_replicas: Some(partition.elr.iter().map(|broker| broker.0).collect()),
+        // The controller keeps no such list.
         last_known_elr: Some(Vec::new()),
         offline_replicas: nodes::offline_replicas(image, topic, partition_index)
             .map(|broker| broker.0)

@@ -15,6 +15,7 @@ mod endpoint;
 mod error;
 mod host;
 mod json;
+mod leadership;
 mod login;
 mod media;
 mod metadata;

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
-use ringlane_client::{Client, ConsumerConfig, Isolation, Position, fetch_once};
+use ringlane_client::{Client, ConsumerConfig, Isolation, Position, TopicInfo, fetch_once};
 use ringlane_http::{Query, Request, ResponseBody};
 use ringlane_reactor::{Either, race};
 use ringlane_wire::Uuid;
@@ -15,6 +15,7 @@ use crate::budget::Charge;
 use crate::caller::{self, Caller};
 use crate::error::{self, Error, Result};
 use crate::json::{self, ITEMS_MAX};
+use crate::leadership;
 use crate::login::Recheck;
 use crate::media::Format;
 use crate::parameters::{self, number};
@@ -135,7 +136,7 @@ async fn open(
         next: 0,
         _place,
     };
-    let end = reading.seek(start).await?;
+    let end = reading.seek(start, &info).await?;
     if as_events {
         return reading.into_events(request, count_max.unwrap_or(usize::MAX)).await;
     }
@@ -155,7 +156,7 @@ impl Reading {
     }
 
     /// Returns where the partition ends for this reader.
-    async fn seek(&mut self, start: Position) -> Result<i64> {
+    async fn seek(&mut self, start: Position, info: &TopicInfo) -> Result<i64> {
         let end = self.offset(self.isolation, Position::Latest).await?;
         self.next = match start {
             Position::Latest => end,
@@ -168,6 +169,9 @@ impl Reading {
                     && offset > self.offset(Isolation::ReadUncommitted, Position::Latest).await?)
             {
                 let (topic, partition) = (&self.topic, self.partition);
+                if offset > end {
+                    leadership::confirm(&self.client, info, partition).await?;
+                }
                 let problem = format!(
                     "{topic}-{partition} has the offsets from {first} to before {end}, \
                      not {offset}."

@@ -1,11 +1,15 @@
-//! Consumer instances of the REST proxy, with callers that are slow or hang up, and topics that
-//! change.
+//! Readers and consumer instances of the REST proxy, with callers that are slow or hang up, and
+//! topics and leaders that change.
 
+use ringlane_client::route::{Target, call_once};
 use ringlane_client::{Admin, NewTopic, Producer, ProducerConfig, ProducerRecord};
+use ringlane_reactor::sim::Options;
+use ringlane_wire::messages::DescribeTopicPartitionsRequest;
 use serde_json::{Value, json};
 
-use super::TOPIC;
 use super::library::{GROUP, SECOND, committed, fill, poll, run, subscribe};
+use super::{TOPIC, create, leader_and_follower};
+use crate::several::Brokers;
 use crate::several::browser::Browser;
 use crate::several::rest::{LOGIN, poll_with_timeout};
 
@@ -101,4 +105,34 @@ fn readers_that_stall_are_refused_at_the_memory_bound_until_they_hang_up() {
         client.reactor().sleep(SECOND).await;
         assert_eq!(read_status().await.0, "200");
     });
+}
+
+/// A successor may have served that offset, and a browser never resumes a stream after a 416.
+#[test]
+fn a_leader_that_may_have_been_replaced_does_not_call_an_offset_out_of_range() {
+    let mut brokers = Brokers::new(Options::seed(1), 3);
+    brokers.set("ringlane.rest.listener=0.0.0.0:8082");
+    brokers.start();
+    create(&mut brokers, 2);
+    let (leader, follower) = leader_and_follower(&mut brokers);
+    let host = brokers.member(leader).address.ip();
+    let read_beyond_end = move |client: crate::client::Client| async move {
+        let browser = Browser::new(client.reactor(), format!("http://{host}:8082"));
+        let path = format!("/topics/{TOPIC}/partitions/0/records?offset=5");
+        browser.call("GET", &path, &Value::Null).await.1["error_code"].clone()
+    };
+    assert_eq!(brokers.client(read_beyond_end), 41601);
+    brokers.isolate(follower);
+    assert_eq!(brokers.client(read_beyond_end), 50003, "a member of the ISR is silent");
+    brokers.simulation.run_for(SECOND * 15);
+    let members = brokers.client_of(leader, async |client| {
+        let request = DescribeTopicPartitionsRequest::default();
+        let library = client.library().await;
+        let frame = call_once(&library, Target::Any, &request).await.unwrap();
+        let topics = frame.decode::<DescribeTopicPartitionsRequest<'_>>().unwrap().topics;
+        let state = &topics.iter().find(|topic| topic.name == Some(TOPIC)).unwrap().partitions[0];
+        (state.isr_nodes.clone(), state.eligible_leader_replicas.clone())
+    });
+    assert_eq!(members, (vec![leader], Some(vec![follower])));
+    assert_eq!(brokers.client(read_beyond_end), 50003, "a member of the ELR is silent");
 }

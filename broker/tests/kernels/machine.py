@@ -31,7 +31,10 @@ EMULATORS = {
 }
 KERNEL_ARGUMENTS = (
     "console=ttyS0 console=ttyAMA0 quiet mitigations=off cryptomgr.notests no_timer_check "
-    "tsc=reliable nowatchdog init_on_alloc=0 systemd.getty_auto=no"
+    "tsc=reliable nowatchdog init_on_alloc=0 systemd.getty_auto=no "
+    # An idle guest's clock follows the host's, whose disk may stall. After two timeouts, Linux
+    # resets the NVMe controller, and QEMU 7.2 then completes no more I/O. Level 5 prints timeouts.
+    "nvme_core.io_timeout=300 loglevel=5"
 )
 
 

@@ -160,7 +160,7 @@ impl Disk {
         match &self.0 {
             Side::Uring(shard) => shard.file_systems.forget(path),
             Side::Epoll(shard) => shard.file_systems.forget(path),
-            Side::Sim(_) => {}
+            Side::Sim(shard) => shard.unwatch_file_system(path),
         }
     }
 

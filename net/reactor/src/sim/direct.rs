@@ -17,9 +17,23 @@ impl Shard {
         self.disk(Op::Names, [0; 3], |disk| disk.space(path))
     }
 
-    /// A failed sync tells everybody here.
     pub(crate) async fn watch_file_system(self: &Rc<Self>, path: &Path) -> io::Result<()> {
-        self.metadata(path).await.map(drop)
+        self.metadata(path).await?;
+        self.watch(path);
+        Ok(())
+    }
+
+    pub(crate) fn unwatch_file_system(&self, path: &Path) {
+        self.seen_sync_failures.borrow_mut().remove(path);
+    }
+
+    fn watch(&self, path: &Path) {
+        let failures = self.sync_failures(path);
+        self.seen_sync_failures.borrow_mut().entry(path.to_owned()).or_insert(failures);
+    }
+
+    fn sync_failures(&self, path: &Path) -> u64 {
+        self.world().with_host(self.host(), |host| host.disk.sync_failures(path))
     }
 
     /// It covers what came before it began, whatever is written while it runs.
@@ -27,10 +41,19 @@ impl Shard {
         self.alive().await;
         let started = self.disk(Op::Sync, [5, 0, 0], |disk| disk.start_sync_file_system(path))?;
         let Some(sync) = started else { return pending().await };
+        self.watch(path);
         let (latency, _) = self.world().with_host(self.host(), |host| host.disk.latency());
         self.pause(latency).await;
         self.responds_at(path).await;
-        self.disk(Op::Sync, [6, 0, 0], |disk| disk.end_sync_file_system(&sync))
+        let synced = self.disk(Op::Sync, [6, 0, 0], |disk| disk.end_sync_file_system(&sync));
+        // Linux reports a failed writeback once to each descriptor of the file system (errseq_t).
+        let failures = self.sync_failures(path);
+        if let Some(seen) = self.seen_sync_failures.borrow_mut().get_mut(path)
+            && std::mem::replace(seen, failures) < failures
+        {
+            return Err(io::Error::from_raw_os_error(libc::EIO));
+        }
+        synced
     }
 }
 

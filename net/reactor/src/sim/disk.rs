@@ -17,7 +17,8 @@
 //!   all the same, in part perhaps, and is not safe.
 //! - `sync_file_system` covers, of all names of the host and all files of its volume
 //!   (`Simulation::link_to_volume`), what `sync_data` and `sync_dir` would.
-//!   If it fails, so does the next `sync_data` of each open file that it covered.
+//!   If it fails, so does the next `sync_data` of each open file that it covered, and the next
+//!   `sync_file_system` of each other watched directory or shard on that volume.
 //! - A crash cut falls on one operation that writes or syncs: it has not happened, has happened in part (a prefix of a
 //!   write, some sectors of a direct one, some pages of a sync, some names of a recursive remove) or wholly; nothing that the process does after it counts.
 //! - Faults (`DiskFaults`): a write fails with EIO, a prefix of it done (of a direct one, some sectors); a sync fails with EIO, after which its pages count
@@ -157,6 +158,8 @@ pub(super) struct Disk {
     /// Open files whose writeback failed in a sync of the file system. Linux reports that to their
     /// next sync, too.
     unreported_errors: BTreeSet<InodeId>,
+    /// How many syncs of each volume have failed.
+    sync_failures: BTreeMap<Option<InodeId>, u64>,
     removals: u64,
     /// Directories that are each on a file system of their own.
     volumes: BTreeSet<InodeId>,
@@ -192,6 +195,7 @@ impl Disk {
             next_lock: 0,
             open: BTreeMap::new(),
             unreported_errors: BTreeSet::new(),
+            sync_failures: BTreeMap::new(),
             removals: 0,
             volumes: BTreeSet::new(),
             inline_writes: 0,

@@ -1,10 +1,11 @@
 //! A simulated shard: what a [`crate::Reactor`] of the simulation points to.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::future::{Future, pending, poll_fn};
 use std::io;
 use std::net::IpAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -27,6 +28,8 @@ pub(crate) struct Shard {
     shard_count: u16,
     rng: RefCell<Rng>,
     pub(crate) cpu_time: Cell<Duration>,
+    /// For each watched directory, how many failed syncs of its volume are not news to this shard.
+    pub(super) seen_sync_failures: RefCell<BTreeMap<PathBuf, u64>>,
 }
 
 thread_local! {
@@ -68,6 +71,7 @@ impl Shard {
             shard_count,
             rng: RefCell::new(rng),
             cpu_time: Cell::default(),
+            seen_sync_failures: RefCell::default(),
         }
     }
 

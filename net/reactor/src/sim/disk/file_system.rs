@@ -11,6 +11,7 @@ use crate::{FileId, Rng};
 /// A sync of everything on its way: what it covers.
 pub(in crate::sim) struct FileSystemSync {
     directory: InodeId,
+    volume: Option<InodeId>,
     files: Vec<(InodeId, Snapshot)>,
     names: u64,
 }
@@ -50,6 +51,12 @@ impl Disk {
         !self.tree.has_name(file)
     }
 
+    /// Returns how many syncs of the volume of `path` have failed.
+    pub(in crate::sim) fn sync_failures(&mut self, path: &Path) -> u64 {
+        let volume = self.volume_of(path);
+        self.sync_failures.get(&volume).copied().unwrap_or(0)
+    }
+
     /// Begins a sync of everything. `None`: the crash cut fell on it.
     pub(in crate::sim) fn start_sync_file_system(
         &mut self,
@@ -68,7 +75,8 @@ impl Disk {
         self.keep_volume_of(path, &mut files);
         if !self.cut_is_next() {
             self.operations += 1;
-            return Ok(Some(FileSystemSync { directory, files, names }));
+            let volume = self.volume_of(path);
+            return Ok(Some(FileSystemSync { directory, volume, files, names }));
         }
         let part = |tree: &mut Tree, rng: &mut Rng| {
             for (inode, snapshot) in &files {
@@ -112,6 +120,8 @@ impl Disk {
             }
         }
         if fails {
+            // A dead device has lost no page of another directory.
+            *self.sync_failures.entry(sync.volume).or_default() += u64::from(!is_dead);
             return Err(io::Error::from_raw_os_error(libc::EIO));
         }
         self.tree.sync_names_before(sync.names);

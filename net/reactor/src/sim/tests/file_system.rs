@@ -147,6 +147,35 @@ fn a_failed_sync_of_everything_is_also_reported_to_the_next_sync_of_a_file() {
 }
 
 #[test]
+fn a_failed_sync_of_everything_is_reported_once_for_each_watched_directory_of_its_volume() {
+    let (mut simulation, host) = one_host(1);
+    let paths = ["/failed", "/watched", "/unwatched", "/linked"].map(Path::new);
+    simulation.block_on(host, move |reactor| async move {
+        for path in paths {
+            reactor.disk().create_dir_all(path).await.unwrap();
+        }
+    });
+    simulation.link_to_volume(host, "/linked").unwrap();
+    simulation.set_disk_faults(host, DiskFaults { sync_error_one_in: 1, ..DiskFaults::default() });
+    let disk = simulation.block_on(host, move |reactor| async move {
+        let disk = reactor.disk();
+        for path in paths {
+            disk.watch_file_system(path).await.unwrap();
+        }
+        disk.unwatch_file_system(Path::new("/unwatched"));
+        disk.sync_file_system(Path::new("/failed")).await.expect_err("fails");
+        disk
+    });
+    simulation.set_disk_faults(host, DiskFaults::default());
+    simulation.block_on(host, move |_| async move {
+        disk.sync_file_system(Path::new("/watched")).await.expect_err("its pages may be lost");
+        for path in paths {
+            disk.sync_file_system(path).await.expect("no error is left to report");
+        }
+    });
+}
+
+#[test]
 fn a_lost_sync_of_everything_says_that_it_worked() {
     let faults = DiskFaults { sync_lost_one_in: 1, ..DiskFaults::default() };
     for seed in SEEDS {

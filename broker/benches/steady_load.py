@@ -26,7 +26,7 @@ class Load:
             "bootstrap.servers": bootstrap, "enable.idempotence": True, "acks": "all", "log_level": 0, **timers})
         # By the number of the record: when it was sent, and where it is.
         self.under_way: dict[int, float] = {}
-        self.acknowledged: dict[int, tuple[int, int]] = {}
+        self.acknowledged: dict[int, tuple[int, int | None]] = {}
         # When each record was acknowledged, and how long that took.
         self.waits: list[tuple[float, float]] = []
         self.errors: list[str] = []
@@ -87,6 +87,7 @@ def wrong_records(bootstrap: str, load: Load) -> list[str]:
     wrong = []
     for number, place in load.acknowledged.items():
         # librdkafka is not told the offset of a record that the broker had already.
-        if place not in found[number] and (place[1] >= 0 or not found[number]):
+        has_offset = place[1] is not None and place[1] >= 0
+        if place not in found[number] and (has_offset or not found[number]):
             wrong.append(f"record {number} was acknowledged at {place}, and is at {found[number]}")
     return wrong + [f"record {number} is at {places}" for number, places in found.items() if len(places) > 1]

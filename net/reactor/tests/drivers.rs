@@ -122,6 +122,22 @@ fn cpus_of_workers(driver: Driver) -> Vec<String> {
     found
 }
 
+/// Waits until the shard has workers, and their lists of CPUs are as `expected`.
+///
+/// One look is not enough: a new thread has its name before it sets its affinity, and a listing of
+/// /proc can miss threads while others exit.
+async fn expect_workers(reactor: &Reactor, driver: Driver, expected: impl Fn(&[String]) -> bool) {
+    let deadline = reactor.now() + Duration::from_secs(10);
+    loop {
+        let workers = cpus_of_workers(driver);
+        if !workers.is_empty() && expected(&workers) {
+            return;
+        }
+        assert!(reactor.now() < deadline, "the workers' CPUs are {workers:?}");
+        reactor.yield_now().await;
+    }
+}
+
 fn workers_stay_on_the_cpus_that_they_were_given(driver: Driver) {
     let cpu = *allowed_cpus().last().unwrap();
     let config = ShardConfig { worker_cpus: vec![cpu], ..shards(driver, 1) };
@@ -130,8 +146,8 @@ fn workers_stay_on_the_cpus_that_they_were_given(driver: Driver) {
         let file = reactor.disk().open(&path, OpenOptions::CREATE).await.unwrap();
         std::fs::remove_file(&path).unwrap();
         file.write_behind(Arc::new(vec![1; 4096]), 0).await.unwrap();
-        let workers = cpus_of_workers(driver);
-        assert!(!workers.is_empty() && workers.iter().all(|cpus| *cpus == cpu.to_string()));
+        expect_workers(&reactor, driver, |found| found.iter().all(|on| *on == cpu.to_string()))
+            .await;
     });
 }
 
@@ -144,8 +160,7 @@ fn each_shard_has_its_own_cpus_for_workers(driver: Driver) {
         let file = reactor.disk().open(&path, OpenOptions::CREATE).await.unwrap();
         std::fs::remove_file(&path).unwrap();
         file.write_behind(Arc::new(vec![1; 4096]), 0).await.unwrap();
-        let workers = cpus_of_workers(driver);
-        assert!(workers.contains(&cpus[shard].to_string()), "shard {shard}: {workers:?}");
+        expect_workers(&reactor, driver, |found| found.contains(&cpus[shard].to_string())).await;
         Ok(())
     };
     run_shards_with_workers(&shards(driver, 2), &cpus.map(|cpu| vec![cpu]), main).unwrap();
@@ -163,8 +178,7 @@ fn a_shard_moves_to_other_cpus_with_its_workers(driver: Driver) {
         let file = reactor.disk().open(&path, OpenOptions::CREATE).await.unwrap();
         std::fs::remove_file(&path).unwrap();
         file.write_behind(Arc::new(vec![1; 4096]), 0).await.unwrap();
-        let workers = cpus_of_workers(driver);
-        assert!(workers.contains(&first.to_string()), "{workers:?}");
+        expect_workers(&reactor, driver, |found| found.contains(&first.to_string())).await;
         assert!(reactor.set_affinity(&[1 << 20], &[first]).await.is_err());
     });
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use ringlane_batch::PartitionIndex;
 use ringlane_controller::{ClusterImage, PartitionId, Topic, TopicDelta, slack_of, successor_of};
+use ringlane_isr::CommitRule;
 use ringlane_reactor::Queue;
 use ringlane_sorted::SortedSet;
 use tracing::warn;
@@ -15,7 +16,7 @@ use crate::coordinator::{
     OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, group_config, group_metadata,
     transaction_config,
 };
-use crate::partition::{Assignment, CommitRule, Partition, PartitionKey};
+use crate::partition::{Assignment, Partition, PartitionKey};
 use crate::replication;
 use crate::shard::Shard;
 
@@ -175,11 +176,8 @@ pub(super) fn take_role(
     let state = idle.as_ref().unwrap_or(state);
     let min_in_sync = image.min_in_sync_of(topic, state);
     let id = PartitionId { topic: topic.id, partition: partition.key.1 };
-    let rule = CommitRule {
-        is_quorum: image.commits_by_quorum(topic),
-        slack: slack_of(image, id),
-        successor: successor_of(image, id, state.leader_epoch),
-    };
+    let successor = successor_of(image, id, state.leader_epoch);
+    let rule = CommitRule::new(image.commits_by_quorum(topic), slack_of(image, id), successor);
     let assignment = Assignment { own: shard.broker(), state, min_in_sync, rule };
     if state.isr.contains(&shard.broker()) && image.is_live(shard.broker()) {
         partition.in_sync_at.set(image.version());

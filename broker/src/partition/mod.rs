@@ -6,8 +6,8 @@
 //! (`ringlane.durable`, the default) a replica counts only its durable end towards the high
 //! watermark. Elsewhere it counts its log end, as Kafka does, as far as `flush.messages` lets it.
 //!
-//! The leader alone decides the high watermark: the least end of all replicas in sync
-//! (`replicas.rs`), or of a quorum of them (`replicas/quorum.rs`). A follower receives it.
+//! The leader alone decides the high watermark: the least end of all replicas in sync, or of a
+//! quorum of them (the crate `broker/core/isr`). A follower receives it.
 //! Invariant, asserted where it moves: log start ≤ high watermark ≤ log end. It goes back only
 //! where an unclean election has truncated the log.
 
@@ -22,6 +22,7 @@ use ringlane_batch::{
     HighWatermark, LastStableOffset, LeaderEpoch, Offset, PartitionIndex, Sequence, TopicId,
 };
 use ringlane_controller::BrokerId;
+use ringlane_isr::{CommitRule, Replicas};
 use ringlane_mirror::Access;
 use ringlane_reactor::{Instant, Notified, Notify, Reactor};
 use ringlane_storage::{
@@ -33,29 +34,22 @@ use crate::config::TopicConfig;
 use crate::group::Producer;
 
 mod append_gate;
-mod divergence;
-mod follower_progress;
 mod full_disks;
 mod handoff;
 mod readers;
 mod reading;
 mod remote;
-mod replicas;
 mod replication;
 mod visible;
 mod waiting;
 
 pub(crate) use append_gate::AppendGate;
-pub(crate) use divergence::{Divergence, LogSummary, common_end};
-pub(crate) use follower_progress::{Ack, JOIN_LAG_MAX, Subscriber};
 pub(crate) use full_disks::FullDisks;
 pub(crate) use handoff::{Handoff, Handoffs};
 use readers::Readers;
 pub(crate) use readers::Watch;
 pub(crate) use reading::{Allowed, Batches, Read, ReadPoint};
 pub(crate) use remote::RemoteLog;
-use replicas::Replicas;
-pub(crate) use replicas::{CommitRule, WantedIsr};
 pub(crate) use replication::Alignment;
 use visible::VisibleBytes;
 use waiting::{Acknowledged, Waiting};
@@ -733,4 +727,4 @@ impl AcknowledgeableListener for Partition {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

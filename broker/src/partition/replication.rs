@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use ringlane_batch::{HighWatermark, Offset};
 use ringlane_controller::{BrokerId, ClusterImage};
+use ringlane_isr::{
+    Ack, Check, Divergence, LeaderLog, LogSummary, Replicas, Subscriber, WantedIsr,
+};
 use ringlane_reactor::Instant;
 use ringlane_storage::{AcknowledgeableListener, StorageError};
 
-use super::divergence::{Divergence, LeaderLog, LogSummary};
-use super::follower_progress::{Ack, FollowerProgress, Subscriber};
-use super::replicas::{Check, Replicas, WantedIsr};
 use super::visible::VisibleBytes;
 use super::{Partition, Unacknowledged};
 
@@ -27,12 +27,8 @@ pub(crate) enum Alignment {
 impl Partition {
     /// Returns what replicas compare of their logs.
     pub(crate) fn summary(&self) -> LogSummary {
-        LogSummary {
-            start: self.log.log_start().offset(),
-            high_watermark: Some(self.high_watermark().offset()),
-            end: self.log.log_end().offset(),
-            epochs: self.log.epochs(),
-        }
+        let (start, end) = (self.log.log_start().offset(), self.log.log_end().offset());
+        LogSummary::new(start, Some(self.high_watermark().offset()), end, self.log.epochs())
     }
 
     /// Returns a count that rises by the size of each appended batch while this replica leads.
@@ -88,12 +84,12 @@ impl Partition {
 
     /// Returns whether the subscription on that stream is still the follower's current one.
     pub(crate) fn is_subscribed(&self, subscriber: Subscriber) -> bool {
-        self.with_replicas(|replicas| replicas.subscribed(subscriber).is_some()).unwrap_or(false)
+        self.with_replicas(|replicas| replicas.is_subscribed(subscriber)).unwrap_or(false)
     }
 
     /// Ends the subscription on that stream.
     pub(crate) fn unsubscribe(&self, subscriber: Subscriber) {
-        self.with_replicas(|all| all.subscribed(subscriber).map(FollowerProgress::unsubscribe));
+        self.with_replicas(|replicas| replicas.unsubscribe(subscriber));
         self.changed.notify_all();
     }
 
@@ -200,7 +196,7 @@ impl Partition {
 
     /// Notes whether the controller has accepted the proposed ISR.
     pub(crate) fn isr_proposal_ended(&self, is_accepted: bool) {
-        self.with_replicas(|replicas| replicas.answered(is_accepted));
+        self.with_replicas(|replicas| replicas.proposal_ended(is_accepted));
         self.acknowledgeable_end_moved();
         self.changed.notify_all();
     }

@@ -4,7 +4,10 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 
 use ringlane_batch::{BatchBuilder, BatchFields, Codec, TimestampMs};
-use ringlane_controller::{BrokerId, CoreIndex, Replica};
+use ringlane_controller::{
+    BrokerId, BrokerRegistration, ClusterImage, Command, CoreIndex, Replica, apply,
+};
+use ringlane_isr::{Ack, Divergence, LogSummary, Subscriber};
 use ringlane_reactor::sim::{Options, Simulation};
 use ringlane_reactor::{Queue, Reactor};
 use ringlane_storage::{LogManager, LogManagerConfig, Recovered};
@@ -12,14 +15,14 @@ use ringlane_storage::{LogManager, LogManagerConfig, Recovered};
 use super::*;
 use crate::config::BrokerConfig;
 
-fn run<F: Future<Output = ()> + 'static>(story: impl FnOnce(Reactor) -> F + 'static) {
+pub(crate) fn run<F: Future<Output = ()> + 'static>(story: impl FnOnce(Reactor) -> F + 'static) {
     let mut simulation = Simulation::new(Options::seed(1));
     let host = simulation.host("broker", IpAddr::V4(Ipv4Addr::new(10, 0, 0, 1)), 1);
     simulation.block_on(host, story);
 }
 
 /// A durable partition, and the end of a record that is in its log and not yet on disk.
-async fn with_a_record_in_flight(reactor: &Reactor) -> (Rc<Partition>, Offset) {
+pub(crate) async fn with_a_record_in_flight(reactor: &Reactor) -> (Rc<Partition>, Offset) {
     let (recovered, config) = (Recovered::default(), LogManagerConfig::default());
     let logs = LogManager::new(reactor, Path::new("/data"), Arc::new(recovered), config);
     let key = (TopicId([9; 16]), PartitionIndex(0));
@@ -36,7 +39,7 @@ async fn with_a_record_in_flight(reactor: &Reactor) -> (Rc<Partition>, Offset) {
     (partition, end)
 }
 
-fn record() -> Vec<u8> {
+pub(crate) fn record() -> Vec<u8> {
     let mut builder = BatchBuilder::new(Codec::None);
     builder.append(TimestampMs(1), None, Some(b"value"), &[]);
     builder.finish(&BatchFields::default()).to_vec()
@@ -130,7 +133,7 @@ fn a_broker_that_is_being_stopped_has_no_failed_disk() {
 }
 
 /// A partition that broker 0 leads, with so many replicas, of which the first are in sync.
-fn state(replicas: i32, in_sync: i32) -> ringlane_controller::Partition {
+pub(crate) fn state(replicas: i32, in_sync: i32) -> ringlane_controller::Partition {
     let replica = |id| Replica { broker: BrokerId(id), core: CoreIndex(0) };
     ringlane_controller::Partition {
         leader: Some(BrokerId(0)),
@@ -144,13 +147,33 @@ fn state(replicas: i32, in_sync: i32) -> ringlane_controller::Partition {
     }
 }
 
-fn follower_acknowledges(partition: &Partition, end: Offset, reactor: &Reactor) {
+pub(crate) fn follower_acknowledges(partition: &Partition, end: Offset, reactor: &Reactor) {
     let follower = Subscriber { broker: BrokerId(1), broker_epoch: 5, stream: 0 };
     assert_eq!(partition.subscribe(follower, &partition.summary()), Some(Divergence::At(end)));
-    partition.follower_acknowledged(follower, Ack { end, start: None }, reactor.now());
+    partition.follower_acknowledged(follower, Ack::new(end, None), reactor.now());
 }
 
-fn assignment(state: &ringlane_controller::Partition, min_in_sync: usize) -> Assignment<'_> {
+/// Returns an image with three live brokers, whose epochs are 4, 5 and 6.
+pub(crate) fn image() -> ClusterImage {
+    (0..3).fold(ClusterImage::default(), |image, id| {
+        let registration = BrokerRegistration {
+            broker: BrokerId(id),
+            core_count: 1,
+            endpoints: Vec::new(),
+            core_endpoints: Vec::new(),
+            rack: None,
+            fenced: false,
+            is_clean: true,
+            settings: Default::default(),
+        };
+        apply(image, 4 + id as u64, &Command::RegisterBroker(registration)).0
+    })
+}
+
+pub(crate) fn assignment(
+    state: &ringlane_controller::Partition,
+    min_in_sync: usize,
+) -> Assignment<'_> {
     Assignment { own: BrokerId(0), state, min_in_sync, rule: CommitRule::default() }
 }
 
@@ -222,6 +245,29 @@ fn a_leader_that_was_replaced_acknowledges_nothing() {
         follower_acknowledges(&partition, end, &reactor);
         let acknowledged = partition.acknowledged(end, LeaderEpoch(0), Acks::All).await;
         assert_eq!(acknowledged, Err(Unacknowledged::NotLeader));
+    });
+}
+
+/// The previous leader may have acknowledged records above this one's high watermark.
+#[test]
+fn a_follower_joins_a_new_leader_only_with_the_records_from_before_the_election() {
+    run(|reactor| async move {
+        let (partition, end) = with_a_record_in_flight(&reactor).await;
+        for (leader, epoch) in [(1, 1), (0, 2)] {
+            let (leader, leader_epoch) = (Some(BrokerId(leader)), LeaderEpoch(epoch));
+            let elected = ringlane_controller::Partition { leader, leader_epoch, ..state(3, 2) };
+            partition.update(assignment(&elected, 2));
+        }
+        let follower = Subscriber { broker: BrokerId(2), broker_epoch: 6, stream: 0 };
+        partition.subscribe(follower, &LogSummary::EMPTY);
+        let members_after = |end| {
+            partition.follower_acknowledged(follower, Ack::new(end, None), reactor.now());
+            let lag_max = std::time::Duration::from_secs(30);
+            partition.wanted_isr(&image(), reactor.now(), lag_max).map(|wanted| wanted.isr.len())
+        };
+        assert_eq!(partition.high_watermark().offset(), Offset::ZERO);
+        assert_eq!(members_after(Offset::ZERO), None);
+        assert_eq!(members_after(end), Some(3));
     });
 }
 

@@ -7,11 +7,12 @@ use ringlane_controller::{
     Command, Controller, ControllerError, Extension, IsrChange, Outcome, PartitionId, QuorumChange,
     QuorumChanges,
 };
+use ringlane_isr::{JOIN_LAG_MAX, WantedIsr};
 use ringlane_reactor::race;
 use ringlane_sorted::SortedSet;
 
 use super::errors::Cause;
-use crate::partition::{JOIN_LAG_MAX, Partition, PartitionKey, WantedIsr};
+use crate::partition::{Partition, PartitionKey};
 use crate::shard::{CONTROLLER_SHARD, Shard};
 
 /// The wait after a proposal that was not accepted.
@@ -96,7 +97,7 @@ async fn propose(shard: &Rc<Shard>, partitions: &[Rc<Partition>], lag_max: Durat
     let (mut isrs, mut quorums) = ((Vec::new(), Vec::new()), (Vec::new(), Vec::new()));
     for partition in partitions {
         let Some(wanted) = partition.wanted_isr(&image, now, lag_max) else { continue };
-        let WantedIsr { partition_epoch, isr, slack, successor } = wanted;
+        let WantedIsr { partition_epoch, isr, slack, successor, .. } = wanted;
         let (id, leader_epoch) = (partition_id(partition.key), partition.leader_epoch().0);
         let isr = IsrChange { id, leader_epoch, partition_epoch, isr };
         match slack {
@@ -158,4 +159,41 @@ async fn submit(
 
 fn partition_id((topic, partition): PartitionKey) -> PartitionId {
     PartitionId { topic, partition }
+}
+
+#[cfg(test)]
+mod tests {
+    use ringlane_batch::LeaderEpoch;
+    use ringlane_controller::CommandError;
+    use ringlane_storage::Origin;
+
+    use super::*;
+    use crate::partition::Acks;
+    use crate::partition::tests::{
+        assignment, follower_acknowledges, image, record, run, state, with_a_record_in_flight,
+    };
+
+    /// Even after a rejection, an earlier request with the same follower may be on its way.
+    #[test]
+    fn the_high_watermark_waits_for_a_proposed_follower_unless_the_controller_accepts() {
+        let rejected = Outcome::IsrsAltered(vec![Err(CommandError::InvalidUpdateVersion)]);
+        let refused = Outcome::Refused(CommandError::FencedLeaderEpoch);
+        for outcome in [None, Some(refused), Some(rejected)] {
+            run(|reactor| async move {
+                let (partition, end) = with_a_record_in_flight(&reactor).await;
+                let durable = |end| partition.acknowledged(end, LeaderEpoch(0), Acks::Leader);
+                partition.update(assignment(&state(2, 1), 1));
+                durable(end).await.expect("a good disk");
+                follower_acknowledges(&partition, end, &reactor);
+                let wanted = partition.wanted_isr(&image(), reactor.now(), Duration::MAX);
+                assert_eq!(wanted.map(|wanted| wanted.isr.len()), Some(2));
+
+                let are_accepted = note_results(&[&partition], outcome.clone());
+                partition.append(&mut record(), Origin::Client, 1).await.expect("appended");
+                durable(end.plus(1)).await.expect("a good disk");
+                assert_eq!(partition.high_watermark().offset(), end, "after {outcome:?}");
+                assert!(!are_accepted, "the proposal is repeated after {outcome:?}");
+            });
+        }
+    }
 }

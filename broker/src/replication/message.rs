@@ -4,9 +4,9 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ringlane_batch::{LeaderEpoch, Offset, PartitionIndex, ProducerId, TopicId};
 use ringlane_controller::BrokerId;
+use ringlane_isr::{Ack, LogSummary};
 use ringlane_storage::ProducerAges;
 
-use crate::partition::{Ack, LogSummary};
 use crate::shard::replication::Header;
 
 /// The first version in which messages name log starts and the offset that batches follow.
@@ -134,7 +134,7 @@ impl Reader {
         Some(match kind {
             0 => FollowerMessage::Subscribe(self.log_summary()?),
             1 => FollowerMessage::Start(self.offset()?),
-            2 => FollowerMessage::Ack(Ack { end: self.offset()?, start: self.offset_since_v2()? }),
+            2 => FollowerMessage::Ack(Ack::new(self.offset()?, self.offset_since_v2()?)),
             3 => FollowerMessage::Leave,
             4 => FollowerMessage::Pause,
             5 => FollowerMessage::Resume,
@@ -151,7 +151,7 @@ impl Reader {
         }
         let first = epochs.first().map_or(end, |(_, start)| *start);
         let start = self.offset_since_v2()?.unwrap_or(first);
-        Some(LogSummary { start, high_watermark: self.offset_since_v2()?, end, epochs })
+        Some(LogSummary::new(start, self.offset_since_v2()?, end, epochs))
     }
 
     fn leader_message(&mut self, kind: u8) -> Option<LeaderMessage> {
@@ -370,11 +370,11 @@ mod tests {
         for (version, field_bytes) in [(1, 52), (2, 76), (3, 76)] {
             let new = (version >= V2).then_some(Offset(9));
             let epochs = vec![(LeaderEpoch(0), Offset(2)), (LeaderEpoch(3), Offset(12))];
-            let log = LogSummary { start: Offset(2), high_watermark: new, end: Offset(40), epochs };
+            let log = LogSummary::new(Offset(2), new, Offset(40), epochs);
             let all = vec![
                 (header(1), FollowerMessage::Subscribe(log)),
                 (header(2), FollowerMessage::Start(Offset(12))),
-                (header(1), FollowerMessage::Ack(Ack { end: Offset(41), start: new })),
+                (header(1), FollowerMessage::Ack(Ack::new(Offset(41), new))),
                 (header(3), FollowerMessage::Leave),
                 (header(2), FollowerMessage::Pause),
                 (header(2), FollowerMessage::Resume),

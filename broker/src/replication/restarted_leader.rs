@@ -8,10 +8,11 @@ use ringlane_batch::{LeaderEpoch, Offset};
 use ringlane_controller::{
     AFTER_CRASH, BEGAN, ClusterImage, LeaderTransfer, MetadataLevel, PartitionId,
 };
+use ringlane_isr::{LogSummary, Subscriber, common_end};
 use ringlane_reactor::Queue;
 use tracing::info;
 
-use crate::partition::{AppendGate, LogSummary, Partition, Subscriber, common_end};
+use crate::partition::{AppendGate, Partition};
 use crate::shard::Shard;
 
 /// How long appends wait for replicas that do not subscribe.
@@ -129,7 +130,7 @@ mod tests {
 
     fn log(start: i64, end: i64, epochs: &[(i32, i64)]) -> LogSummary {
         let epochs = epochs.iter().map(|(epoch, at)| (LeaderEpoch(*epoch), Offset(*at))).collect();
-        LogSummary { start: Offset(start), high_watermark: None, end: Offset(end), epochs }
+        LogSummary::new(Offset(start), None, Offset(end), epochs)
     }
 
     #[test]

@@ -56,6 +56,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("ringlane-balancer", &["controller", "client", "batch"]),
     ("ringlane-controller", &["storage", "batch", "reactor"]),
     ("ringlane-coordinator", &["wire", "batch", "reactor"]),
+    ("ringlane-isr", &["controller", "sorted", "batch", "reactor"]),
     ("ringlane-mirror", &["acl", "controller", "client", "sasl", "wire", "batch", "reactor"]),
     (
         "ringlane-command",
@@ -149,6 +150,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "balancer",
             "controller",
             "coordinator",
+            "isr",
             "mirror",
             "share",
             "storage",

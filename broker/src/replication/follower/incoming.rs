@@ -6,12 +6,13 @@ use std::rc::Rc;
 
 use bytes::BytesMut;
 use ringlane_batch::{BatchView, LogEndOffset, Offset};
+use ringlane_isr::LogSummary;
 use ringlane_reactor::Queue;
 use ringlane_storage::{AppendError, BatchBuffer, Origin};
 use tracing::{info, warn};
 
 use super::{Follower, follows, producers};
-use crate::partition::{Alignment, LogSummary, Observer, Partition};
+use crate::partition::{Alignment, Observer, Partition};
 use crate::replication::errors::Cause;
 use crate::replication::message::{Align, LeaderMessage, Position, V2};
 use crate::replication::truncated;
@@ -315,7 +316,7 @@ mod tests {
     fn a_later_log_start_than_that_of_a_version_1_leader_is_trusted_only_in_the_isr() {
         let align =
             Align { truncate_to: Some(Offset(1)), log_start: Offset(0), purged_end: Offset(0) };
-        let log = LogSummary { start: Offset(8), end: Offset(10), ..LogSummary::EMPTY };
+        let log = LogSummary::new(Offset(8), Some(Offset::ZERO), Offset(10), Vec::new());
         assert_eq!(truncation_of_v1(align, &log, true), Some(Offset(8)));
         assert_eq!(truncation_of_v1(align, &log, false), None);
     }

@@ -2,8 +2,10 @@
 
 use std::rc::Rc;
 
+use ringlane_isr::{Ack, LogSummary};
+
 use super::Follower;
-use crate::partition::{Ack, LogSummary, Partition, PartitionKey};
+use crate::partition::{Partition, PartitionKey};
 use crate::replication::errors::Cause;
 use crate::replication::message::{FollowerFrame, FollowerMessage};
 use crate::shard::replication::followings::{State, Subscription};
@@ -80,7 +82,7 @@ impl Follower {
 fn acknowledge(partition: &Partition, current: &mut Subscription, frame: &mut FollowerFrame) {
     let start = partition.log.log_start().offset();
     let start = current.trimming_from.map_or(start, |durable| durable.min(start));
-    let ack = Ack { end: partition.log.acknowledgeable_end(), start: Some(start) };
+    let ack = Ack::new(partition.log.acknowledgeable_end(), Some(start));
     debug_assert!(ack.end <= partition.log_end(), "a follower has what it acknowledges");
     debug_assert!(
         !partition.log.config().durable || ack.end <= partition.log.durable_end().offset(),

@@ -5,11 +5,12 @@ use std::rc::Rc;
 
 use ringlane_batch::Offset;
 use ringlane_controller::BrokerId;
+use ringlane_isr::Subscriber;
 use ringlane_sorted::{SortedMap, SortedSet};
 
 use super::Header;
 use super::ready_queue::ReadyQueue;
-use crate::partition::{Observer, PartitionKey, Subscriber};
+use crate::partition::{Observer, PartitionKey};
 
 /// Partitions by the broker, and its epoch, whose replica lacks committed records.
 pub(crate) type LostReplicas = SortedMap<(BrokerId, i64), SortedSet<PartitionKey>>;

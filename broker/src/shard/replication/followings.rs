@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use ringlane_batch::{LeaderEpoch, Offset};
 use ringlane_controller::{BrokerId, CoreIndex};
+use ringlane_isr::Ack;
 use ringlane_reactor::Instant;
 use ringlane_sorted::{SortedMap, SortedSet};
 
 use super::Header;
 use super::ready_queue::ReadyQueue;
-use crate::partition::{Ack, Observer, PartitionKey};
+use crate::partition::{Observer, PartitionKey};
 
 /// The first wait after a rejection: the leader may not know of its election yet.
 const REJECTED_BACKOFF: Duration = Duration::from_millis(5);

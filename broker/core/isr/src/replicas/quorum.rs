@@ -8,7 +8,7 @@ use ringlane_controller::{BrokerId, BrokerMode, ClusterImage, Partition, has_syn
 use ringlane_reactor::Instant;
 
 use super::{Replicas, WantedIsr, is_eligible};
-use crate::partition::follower_progress::{FollowerProgress, JOIN_LAG_MAX};
+use crate::follower_progress::{FollowerProgress, JOIN_LAG_MAX};
 
 /// How long a follower that has not acknowledged in this leader epoch may hold up records. A
 /// distant one needs two round trips for that, and up to seven with a new, secured connection.
@@ -16,13 +16,21 @@ const ALIGNMENT_WAIT: Duration = Duration::from_secs(1);
 
 /// What the cluster image says about how a partition commits. The default is Kafka's rule.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(crate) struct CommitRule {
+#[non_exhaustive]
+pub struct CommitRule {
     /// Whether `ringlane.commit=quorum` is in force.
-    pub(crate) is_quorum: bool,
+    pub is_quorum: bool,
     /// How many members of the ISR and the ELR may lack a committed record.
-    pub(crate) slack: usize,
+    pub slack: usize,
     /// The replica to which the leader shall hand over.
-    pub(crate) successor: Option<BrokerId>,
+    pub successor: Option<BrokerId>,
+}
+
+impl CommitRule {
+    /// Takes the fields in their order.
+    pub fn new(is_quorum: bool, slack: usize, successor: Option<BrokerId>) -> Self {
+        Self { is_quorum, slack, successor }
+    }
 }
 
 /// An ISR of which all but `slack` replicas, and the successor, have every committed record.
@@ -51,17 +59,25 @@ pub(super) struct QuorumState {
 }
 
 /// What a check of the ISR needs to know beside the followers.
-pub(crate) struct Check<'a> {
-    pub(crate) image: &'a ClusterImage,
-    pub(crate) topic: TopicId,
-    pub(crate) state: &'a Partition,
-    pub(crate) durable_end: Offset,
-    pub(crate) high_watermark: Offset,
-    pub(crate) log_end: Offset,
+pub struct Check<'a> {
+    /// The current cluster image.
+    pub image: &'a ClusterImage,
+    /// The partition's topic.
+    pub topic: TopicId,
+    /// The partition in that image.
+    pub state: &'a Partition,
+    /// The end of what the leader's own log may acknowledge.
+    pub durable_end: Offset,
+    /// The leader's high watermark.
+    pub high_watermark: Offset,
+    /// The leader's log end offset.
+    pub log_end: Offset,
     /// The end of what this or an earlier leader may have committed.
-    pub(crate) joins_at: Offset,
-    pub(crate) now: Instant,
-    pub(crate) lag_max: Duration,
+    pub joins_at: Offset,
+    /// The time of the check.
+    pub now: Instant,
+    /// `replica.lag.time.max.ms`.
+    pub lag_max: Duration,
 }
 
 impl QuorumState {
@@ -88,26 +104,26 @@ impl QuorumState {
 
 impl Replicas {
     /// Takes over the rule that the controller has committed. Returns whether it has changed.
-    pub(in crate::partition) fn set_rule(&mut self, rule: CommitRule) -> bool {
+    pub fn set_rule(&mut self, rule: CommitRule) -> bool {
         let has_changed = std::mem::replace(&mut self.quorum.rule, rule) != rule;
         self.note_alignment();
         has_changed
     }
 
     /// Returns whether anything but Kafka's rule applies.
-    pub(in crate::partition) fn uses_quorum(&self) -> bool {
+    pub fn uses_quorum(&self) -> bool {
         let QuorumState { rule, awaited, asked, .. } = &self.quorum;
         rule.is_quorum || rule.slack > 0 || awaited.is_some() || !asked.is_empty()
     }
 
     /// Returns whether only a later check of the ISR can end a wait of the high watermark.
-    pub(in crate::partition) fn needs_check(&self) -> bool {
+    pub fn needs_check(&self) -> bool {
         let is_unaligned = self.quorum.rule.slack > 0 && !self.quorum.is_aligned;
         self.quorum.awaited.is_some() || is_unaligned && self.has_enough_in_sync()
     }
 
     /// Returns how many other members need not confirm that this replica still leads.
-    pub(in crate::partition) fn spared_confirmations(&self) -> usize {
+    pub fn spared_confirmations(&self) -> usize {
         if self.quorum.asked.is_empty() { self.quorum.rule.slack } else { 0 }
     }
 
@@ -156,7 +172,7 @@ impl Replicas {
     }
 
     /// Like [`Replicas::wanted_isr`], where [`Replicas::uses_quorum`].
-    pub(in crate::partition) fn wanted_quorum(&mut self, check: &Check<'_>) -> Option<WantedIsr> {
+    pub fn wanted_quorum(&mut self, check: &Check<'_>) -> Option<WantedIsr> {
         let Check { image, log_end, joins_at, now, lag_max, .. } = *check;
         self.measure(image, log_end, now);
         (self.quorum.awaited, self.quorum.measured_at) = (None, Some(now));
@@ -290,7 +306,7 @@ impl Replicas {
     }
 
     /// Returns the members of the ISR that commits pass by, and by how long each lags.
-    pub(in crate::partition) fn lagging(&self, now: Instant) -> Vec<(BrokerId, Duration)> {
+    pub fn lagging(&self, now: Instant) -> Vec<(BrokerId, Duration)> {
         let lags = self.followers.iter().map(|(broker, follower)| (*broker, follower.lag(now)));
         let is_passed = |broker| self.quorum.rule.slack > 0 && self.is_in_sync(broker);
         lags.filter(|(broker, lag)| *lag >= JOIN_LAG_MAX && is_passed(*broker)).collect()

@@ -1,12 +1,14 @@
 //! Tests what a leader commits and proposes under quorum commit. Broker 0 leads.
 
-use ringlane_batch::LeaderEpoch;
-use ringlane_controller::{BrokerRegistration, Command, CoreIndex, Replica, apply};
+mod membership;
+mod proposals;
+
+use ringlane_controller::{Command, Extension, MetadataLevel, RecordChange, apply_extension};
 
 use super::*;
-use crate::partition::{Ack, Subscriber};
+use crate::replicas::tests::{NOW, after, ids, image, leader_log, log, state};
+use crate::{Ack, Divergence, Subscriber};
 
-const NOW: Instant = Instant::from_nanos(1);
 const LOG_END: Offset = Offset(100);
 
 struct Leader {
@@ -15,37 +17,13 @@ struct Leader {
     image: ClusterImage,
 }
 
-fn ids(brokers: &[i32]) -> Vec<BrokerId> {
-    brokers.iter().copied().map(BrokerId).collect()
+fn subscriber(broker: i32) -> Subscriber {
+    Subscriber { broker: BrokerId(broker), broker_epoch: (broker + 1).into(), stream: 1 }
 }
 
 impl Leader {
     fn new(count: i32, isr: &[i32], elr: &[i32], slack: usize) -> Self {
-        let mut image = ClusterImage::default();
-        for id in 0..count {
-            let registration = BrokerRegistration {
-                broker: BrokerId(id),
-                core_count: 1,
-                endpoints: Vec::new(),
-                core_endpoints: Vec::new(),
-                rack: None,
-                fenced: false,
-                is_clean: true,
-                settings: Default::default(),
-            };
-            (image, _) = apply(image, id as u64 + 1, &Command::RegisterBroker(registration));
-        }
-        let replica = |id| Replica { broker: BrokerId(id), core: CoreIndex(0) };
-        let state = Partition {
-            leader: Some(BrokerId(0)),
-            leader_epoch: LeaderEpoch(0),
-            partition_epoch: 7,
-            replicas: (0..count).map(replica).collect(),
-            isr: ids(isr),
-            elr: ids(elr),
-            adding: Vec::new(),
-            removing: Vec::new(),
-        };
+        let (image, state) = (image(count), Partition { elr: ids(elr), ..state(count, isr) });
         let mut replicas = Replicas::new(BrokerId(0), &state, count as usize / 2 + 1);
         replicas.set_rule(CommitRule { is_quorum: true, slack, successor: None });
         Self { replicas, state, image }
@@ -53,7 +31,26 @@ impl Leader {
 
     fn stop(&mut self) {
         let stop = Command::StopBroker { broker: BrokerId(0), epoch: 1 };
-        (self.image, _) = apply(self.image.clone(), self.image.version() + 1, &stop);
+        self.image = after(self.image.clone(), &stop);
+    }
+
+    /// Returns a leader whose followers are all in sync, and have acknowledged its log end.
+    fn caught_up(count: i32, slack: usize) -> Self {
+        let mut leader = Self::new(count, &Vec::from_iter(0..count), &[], slack);
+        (1..count).for_each(|broker| leader.acknowledge(broker, LOG_END.0));
+        leader
+    }
+
+    fn alter_record(&mut self, change: RecordChange) {
+        for step in [Extension::finalize(MetadataLevel::V8), Extension::AlterRecords(vec![change])]
+        {
+            (self.image, _) = apply_extension(self.image.clone(), self.image.version() + 1, &step);
+        }
+    }
+
+    /// Subscribes a follower whose log ends at `end`. The leader has committed its whole log.
+    fn subscribe(&mut self, broker: i32, end: i64) -> Option<Divergence> {
+        self.replicas.subscribe(subscriber(broker), &log(end), &leader_log(LOG_END.0))
     }
 
     fn acknowledge(&mut self, broker: i32, end: i64) {
@@ -61,8 +58,7 @@ impl Leader {
     }
 
     fn acknowledge_at(&mut self, broker: i32, end: i64, log_end: Offset, now: Instant) {
-        let from =
-            Subscriber { broker: BrokerId(broker), broker_epoch: (broker + 1).into(), stream: 1 };
+        let from = subscriber(broker);
         let follower = self.replicas.followers.get_mut(&from.broker).expect("a follower");
         follower.subscribe(from, Some(Offset(end)));
         let ack = Ack { end: Offset(end), start: Some(Offset::ZERO) };
@@ -126,7 +122,7 @@ fn a_lower_slack_counts_at_once_and_is_proposed_when_the_members_have_caught_up(
     assert_eq!((leader.propose(90, NOW), leader.committed(100)), (None, Some(10)));
     leader.acknowledge(2, 90);
     assert_eq!(leader.propose(90, NOW), Some((vec![0, 1, 2], Some(0), None)));
-    leader.replicas.answered(false);
+    leader.replicas.proposal_ended(false);
     leader.replicas.set_rule(CommitRule { is_quorum: true, slack: 1, successor: None });
     leader.acknowledge(1, 100);
     assert_eq!(leader.propose(90, NOW), Some((vec![0, 1, 2], Some(1), None)));

@@ -10,24 +10,34 @@ use ringlane_reactor::Instant;
 /// A follower outside the ISR that lags by less than this is close: the high watermark waits for
 /// it, for as long at most. Under constant load, a follower that is slower than the ISR would
 /// otherwise never reach the high watermark.
-pub(crate) const JOIN_LAG_MAX: Duration = Duration::from_millis(500);
+pub const JOIN_LAG_MAX: Duration = Duration::from_millis(500);
 
 /// One replication stream of one process of a follower.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Subscriber {
-    pub(crate) broker: BrokerId,
-    pub(crate) broker_epoch: i64,
+pub struct Subscriber {
+    /// The follower.
+    pub broker: BrokerId,
+    /// The registration of its process.
+    pub broker_epoch: i64,
     /// Unique among the streams of the leader's shard.
-    pub(crate) stream: u64,
+    pub stream: u64,
 }
 
 /// What a follower has persisted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Ack {
+#[non_exhaustive]
+pub struct Ack {
     /// It has every record before this offset.
-    pub(crate) end: Offset,
+    pub end: Offset,
     /// Its log start. Version 1 of the protocol does not report it.
-    pub(crate) start: Option<Offset>,
+    pub start: Option<Offset>,
+}
+
+impl Ack {
+    /// Takes the fields in their order.
+    pub fn new(end: Offset, start: Option<Offset>) -> Self {
+        Self { end, start }
+    }
 }
 
 /// A follower's progress in one leader epoch.
@@ -233,3 +243,6 @@ impl FollowerProgress {
 fn is_recent(since: Instant, now: Instant) -> bool {
     now.saturating_since(since) < JOIN_LAG_MAX
 }
+
+#[cfg(test)]
+mod tests;

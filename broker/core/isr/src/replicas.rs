@@ -10,25 +10,28 @@ use ringlane_controller::{BrokerId, ClusterImage, Partition, Replica};
 use ringlane_reactor::Instant;
 use ringlane_sorted::{SortedMap, SortedSet};
 
-use super::divergence::{self, Divergence, LeaderLog, LogSummary, Standing};
-use super::follower_progress::{Ack, FollowerProgress, Subscriber};
+use crate::divergence::{self, Divergence, LeaderLog, LogSummary, Standing};
+use crate::follower_progress::{Ack, FollowerProgress, Subscriber};
 use quorum::QuorumState;
-pub(crate) use quorum::{Check, CommitRule};
+pub use quorum::{Check, CommitRule};
 
 /// An ISR that the leader proposes: each member with its broker epoch.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct WantedIsr {
-    pub(crate) partition_epoch: i32,
-    pub(crate) isr: Vec<(BrokerId, i64)>,
+#[non_exhaustive]
+pub struct WantedIsr {
+    /// The state that it replaces. The controller rejects it in any other.
+    pub partition_epoch: i32,
+    /// The members, the leader first.
+    pub isr: Vec<(BrokerId, i64)>,
     /// Under quorum commit, the slack that goes with it.
-    pub(crate) slack: Option<u8>,
+    pub slack: Option<u8>,
     /// With a slack: the member that shall take over.
-    pub(crate) successor: Option<BrokerId>,
+    pub successor: Option<BrokerId>,
 }
 
 /// The replicas of a partition in one leader epoch.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Replicas {
+pub struct Replicas {
     own: BrokerId,
     followers: SortedMap<BrokerId, FollowerProgress>,
     /// As the controller has committed them.
@@ -46,7 +49,7 @@ pub(crate) struct Replicas {
 
 impl Replicas {
     /// Returns the view of a leader that has just been elected.
-    pub(super) fn new(own: BrokerId, state: &Partition, min_in_sync: usize) -> Self {
+    pub fn new(own: BrokerId, state: &Partition, min_in_sync: usize) -> Self {
         let mut replicas = Self {
             own,
             followers: SortedMap::new(),
@@ -64,7 +67,7 @@ impl Replicas {
     }
 
     /// Applies what the controller has committed. Returns whether anything changed.
-    pub(super) fn update(&mut self, state: &Partition, min_in_sync: usize) -> bool {
+    pub fn update(&mut self, state: &Partition, min_in_sync: usize) -> bool {
         let has_changed =
             state.partition_epoch != self.partition_epoch || min_in_sync != self.min_in_sync;
         self.followers.retain(|broker, _| state.is_on(*broker));
@@ -95,7 +98,7 @@ impl Replicas {
     }
 
     /// Does nothing in a release build.
-    pub(super) fn check_invariants(&self) {
+    pub fn check_invariants(&self) {
         debug_assert!(!self.followers.contains_key(&self.own), "a leader does not follow itself");
         debug_assert!(self.isr.contains(&self.own), "the leader is in the ISR: {self:?}");
         debug_assert!(
@@ -109,34 +112,34 @@ impl Replicas {
     }
 
     /// Returns whether there are no others.
-    pub(super) fn is_alone(&self) -> bool {
+    pub fn is_alone(&self) -> bool {
         self.followers.is_empty()
     }
 
     /// Returns whether as many replicas are in sync as must have a record.
-    pub(super) fn has_enough_in_sync(&self) -> bool {
+    pub fn has_enough_in_sync(&self) -> bool {
         self.isr.len() >= self.min_in_sync
     }
 
     /// Returns whether that still holds with one replica less.
-    pub(super) fn can_spare_one(&self) -> bool {
+    pub fn can_spare_one(&self) -> bool {
         self.isr.len() > self.min_in_sync
     }
 
     /// Returns whether the controller has committed that the replica of `broker` is in sync.
-    pub(super) fn is_in_sync(&self, broker: BrokerId) -> bool {
+    pub fn is_in_sync(&self, broker: BrokerId) -> bool {
         self.isr.contains(&broker)
     }
 
     /// Returns all others that are in sync, or may have been added since.
-    pub(super) fn others_in_sync(&self) -> impl Iterator<Item = BrokerId> {
+    pub fn others_in_sync(&self) -> impl Iterator<Item = BrokerId> {
         let counted = self.isr.iter().chain(&self.asked_for).chain(self.quorum.asked_for());
         counted.copied().filter(|broker| *broker != self.own)
     }
 
     /// Returns which of the replicas in sync on `brokers` keeps most, if it keeps what is before
     /// `offset`.
-    pub(super) fn most_caught_up(&self, brokers: &[BrokerId], offset: Offset) -> Option<BrokerId> {
+    pub fn most_caught_up(&self, brokers: &[BrokerId], offset: Offset) -> Option<BrokerId> {
         let in_sync = brokers.iter().filter(|broker| self.is_in_sync(**broker));
         let in_sync = in_sync.filter(|broker| !self.is_left_behind(**broker));
         let ends = in_sync.filter_map(|broker| Some((self.followers.get(broker)?, *broker)));
@@ -145,13 +148,13 @@ impl Replicas {
     }
 
     /// Returns how many replicas are not in sync.
-    pub(super) fn out_of_sync(&self) -> usize {
+    pub fn out_of_sync(&self) -> usize {
         (self.followers.len() + 1).saturating_sub(self.isr.len())
     }
 
     /// Returns the end of what enough replicas keep, where this one keeps everything before
     /// `own_end`. `None` while too few are in sync: nothing more is committed then.
-    pub(super) fn committed_end(&self, own_end: Offset) -> Option<Offset> {
+    pub fn committed_end(&self, own_end: Offset) -> Option<Offset> {
         if self.is_alone() {
             return Some(own_end);
         }
@@ -175,12 +178,12 @@ impl Replicas {
     }
 
     /// Returns whether the high watermark waits for a follower that has not been proposed yet.
-    pub(super) fn has_joining(&self) -> bool {
+    pub fn has_joining(&self) -> bool {
         self.followers.values().any(FollowerProgress::is_joining)
     }
 
     /// Returns whether the follower on `broker` is close, and not waited for yet.
-    pub(super) fn may_start_joining(&self, broker: BrokerId, now: Instant) -> bool {
+    pub fn may_start_joining(&self, broker: BrokerId, now: Instant) -> bool {
         self.followers.get(&broker).is_some_and(|one| one.is_close(now) && !one.is_joining())
     }
 
@@ -191,7 +194,7 @@ impl Replicas {
 
     /// Compares a follower's log with the leader's, and starts its subscription unless one of them
     /// has lost records. `None` when the subscriber is no replica, or may be outdated.
-    pub(super) fn subscribe(
+    pub fn subscribe(
         &mut self,
         subscriber: Subscriber,
         log: &LogSummary,
@@ -221,14 +224,27 @@ impl Replicas {
         Some(divergence)
     }
 
+    /// Returns whether the subscription on that stream is still the follower's current one.
+    pub fn is_subscribed(&self, subscriber: Subscriber) -> bool {
+        let follower = self.followers.get(&subscriber.broker);
+        follower.is_some_and(|follower| follower.stream() == Some(subscriber.stream))
+    }
+
+    /// Ends the subscription on that stream, unless another has replaced it.
+    pub fn unsubscribe(&mut self, subscriber: Subscriber) {
+        if let Some(follower) = self.subscribed(subscriber) {
+            follower.unsubscribe();
+        }
+    }
+
     /// Returns the follower whose current subscription is on the subscriber's stream.
-    pub(super) fn subscribed(&mut self, subscriber: Subscriber) -> Option<&mut FollowerProgress> {
+    fn subscribed(&mut self, subscriber: Subscriber) -> Option<&mut FollowerProgress> {
         let follower = self.followers.get_mut(&subscriber.broker)?;
         (follower.stream() == Some(subscriber.stream)).then_some(follower)
     }
 
     /// Notes an acknowledgement, unless its subscription has ended.
-    pub(super) fn acknowledge(&mut self, from: Subscriber, ack: Ack, end: Offset, now: Instant) {
+    pub fn acknowledge(&mut self, from: Subscriber, ack: Ack, end: Offset, now: Instant) {
         if let Some(follower) = self.subscribed(from) {
             follower.acknowledge(ack, end, now);
             self.note_alignment();
@@ -237,20 +253,20 @@ impl Replicas {
     }
 
     /// Notes that the log of a follower cannot take records.
-    pub(super) fn fail(&mut self, broker: BrokerId, log_end: Offset) {
+    pub fn fail(&mut self, broker: BrokerId, log_end: Offset) {
         if let Some(follower) = self.followers.get_mut(&broker) {
             follower.fail(log_end);
         }
     }
 
     /// Keeps followers out of the ISR that still have records before `offset`.
-    pub(super) fn require_deleted_before(&mut self, offset: Offset) {
+    pub fn require_deleted_before(&mut self, offset: Offset) {
         self.deleted_before = self.deleted_before.max(offset);
     }
 
     /// Returns whether the ISR and the connected members of the ELR have deleted the records before
     /// `offset`.
-    pub(super) fn have_deleted_before(&self, offset: Offset) -> bool {
+    pub fn have_deleted_before(&self, offset: Offset) -> bool {
         self.followers.iter().all(|(broker, follower)| {
             let is_away = self.elr.contains(broker) && follower.stream().is_none();
             !self.is_electable(*broker) || is_away || follower.has_deleted_before(offset)
@@ -258,18 +274,18 @@ impl Replicas {
     }
 
     /// Returns whether a DeleteRecords may be waiting for that follower.
-    pub(super) fn is_deleting(&self, broker: BrokerId) -> bool {
+    pub fn is_deleting(&self, broker: BrokerId) -> bool {
         let follower = self.followers.get(&broker);
         follower.is_some_and(|follower| !follower.has_deleted_before(self.deleted_before))
     }
 
     /// Returns the offset from which tombstones and markers are retained for followers.
-    pub(super) fn purge_limit(&self) -> Option<Offset> {
+    pub fn purge_limit(&self) -> Option<Offset> {
         self.followers.values().filter_map(FollowerProgress::purge_limit).min()
     }
 
     /// Returns the most that a follower lacks, in records.
-    pub(super) fn lag(&self, log_end: Offset) -> i64 {
+    pub fn lag(&self, log_end: Offset) -> i64 {
         let lags = self.followers.values().map(|f| log_end.distance_from(f.acknowledged()));
         lags.max().unwrap_or(0).max(0)
     }
@@ -277,7 +293,7 @@ impl Replicas {
     /// Returns the ISR to propose, if any. A follower that failed, or has lagged or been silent for
     /// `lag_max`, leaves. One that has just acknowledged `joins_at` joins. The high watermark
     /// starts to wait for one that is close to that.
-    pub(super) fn wanted_isr(
+    pub fn wanted_isr(
         &mut self,
         image: &ClusterImage,
         log_end: Offset,
@@ -331,7 +347,7 @@ impl Replicas {
     }
 
     /// Notes how a proposal ended. `is_accepted`: its result has been applied here by now.
-    pub(super) fn answered(&mut self, is_accepted: bool) {
+    pub fn proposal_ended(&mut self, is_accepted: bool) {
         self.is_asking = false;
         if is_accepted {
             self.asked_for.clear();

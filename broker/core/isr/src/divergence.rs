@@ -5,23 +5,36 @@ use ringlane_batch::{LeaderEpoch, Offset};
 
 /// What two replicas compare of their logs.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct LogSummary {
-    pub(crate) start: Offset,
+#[non_exhaustive]
+pub struct LogSummary {
+    /// The log start offset.
+    pub start: Offset,
     /// Version 1 of the protocol does not report it.
-    pub(crate) high_watermark: Option<Offset>,
-    pub(crate) end: Offset,
+    pub high_watermark: Option<Offset>,
+    /// The log end offset.
+    pub end: Offset,
     /// Where each epoch begins, the oldest first.
-    pub(crate) epochs: Vec<(LeaderEpoch, Offset)>,
+    pub epochs: Vec<(LeaderEpoch, Offset)>,
 }
 
 impl LogSummary {
     /// A log that has never had a record.
-    pub(crate) const EMPTY: Self = Self {
+    pub const EMPTY: Self = Self {
         start: Offset::ZERO,
         high_watermark: Some(Offset::ZERO),
         end: Offset::ZERO,
         epochs: Vec::new(),
     };
+
+    /// Takes the fields in their order.
+    pub fn new(
+        start: Offset,
+        high_watermark: Option<Offset>,
+        end: Offset,
+        epochs: Vec<(LeaderEpoch, Offset)>,
+    ) -> Self {
+        Self { start, high_watermark, end, epochs }
+    }
 
     fn epoch_end(&self, index: usize) -> Offset {
         self.epochs.get(index + 1).map_or(self.end, |(_, next)| *next)
@@ -29,12 +42,13 @@ impl LogSummary {
 }
 
 /// The leader's side of a comparison.
-pub(super) struct LeaderLog {
-    pub(super) summary: LogSummary,
+pub struct LeaderLog {
+    /// Its offsets and epochs.
+    pub summary: LogSummary,
     /// The offset before which compaction may have left gaps.
-    pub(super) compacted_end: Offset,
+    pub compacted_end: Offset,
     /// The offset after the last tombstone or marker that compaction purged.
-    pub(super) purged_end: Offset,
+    pub purged_end: Offset,
 }
 
 /// What the leader knows of a follower before it sees its log.
@@ -53,7 +67,7 @@ pub(super) enum Standing {
 
 /// The result of a comparison.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Divergence {
+pub enum Divergence {
     /// The logs are equal before this offset, and the follower truncates to it.
     At(Offset),
     /// The follower has nothing that the leader's log continues. It empties its log.
@@ -131,7 +145,7 @@ fn deleted_end(follower: &LogSummary, leader: &LogSummary) -> Offset {
 
 /// Returns the end of what both logs have. The newest epoch that both know decides: they are equal
 /// up to where it ends in the shorter one. Logs that share no epoch share nothing.
-pub(crate) fn common_end(follower: &LogSummary, leader: &LogSummary) -> Offset {
+pub fn common_end(follower: &LogSummary, leader: &LogSummary) -> Offset {
     for (index, (epoch, _)) in follower.epochs.iter().enumerate().rev() {
         if let Ok(known) = leader.epochs.binary_search_by_key(epoch, |(epoch, _)| *epoch) {
             return follower.epoch_end(index).min(leader.epoch_end(known));
@@ -232,5 +246,41 @@ mod tests {
         assert_eq!(compare(&late, Copying(Offset(35)), &leader), At(Offset(40)));
         assert_eq!(compare(&log([0, 50, 55], &[(0, 0)]), Unknown, &leader), At(Offset(50)));
         assert_eq!(compare(&log([0, 50, 65], &[(0, 0)]), Unknown, &leader), At(Offset(65)));
+    }
+
+    #[test]
+    fn a_copying_follower_that_lost_its_tail_does_not_resume_before_a_purged_tombstone() {
+        let leader = LeaderLog { purged_end: Offset(50), ..leader([0, 90, 90], &[(0, 0)]) };
+        let follower = log([0, 40, 40], &[(0, 0)]);
+        assert_eq!(compare(&follower, Copying(Offset(40)), &leader), At(Offset(40)));
+        assert_eq!(compare(&follower, Copying(Offset(41)), &leader), Purged);
+    }
+
+    #[test]
+    fn uncommitted_records_in_the_compacted_part_of_the_leader_are_truncated() {
+        let check = |standing, compacted_end| {
+            let leader = LeaderLog { compacted_end, ..leader([0, 90, 90], &[(0, 0)]) };
+            compare(&log([0, 30, 60], &[(0, 0)]), standing, &leader)
+        };
+        assert_eq!(check(Unknown, Offset(60)), At(Offset(30)));
+        assert_eq!(check(Unknown, Offset(59)), At(Offset(60)));
+        assert_eq!(check(Copying(Offset(60)), Offset(60)), At(Offset(60)));
+    }
+
+    #[test]
+    fn a_follower_keeps_its_log_only_if_it_reaches_the_log_start_of_the_leader() {
+        let leader = leader([50, 90, 90], &[(0, 50)]);
+        let check = |offsets, epochs| compare(&log(offsets, epochs), Unknown, &leader);
+        assert_eq!(check([0, 49, 49], &[(0, 0)]), Disjoint);
+        assert_eq!(check([0, 50, 50], &[(0, 0)]), At(Offset(50)));
+        assert_eq!(check([0, 70, 70], &[(0, 0)]), At(Offset(70)));
+        assert_eq!(check([50, 50, 50], &[]), At(Offset(50)), "it has just been emptied");
+        assert_eq!(check([60, 60, 60], &[(0, 60)]), Disjoint, "it would lack 50 to 59");
+    }
+
+    #[test]
+    fn an_electable_follower_with_exactly_the_committed_records_keeps_them() {
+        let leader = leader([0, 30, 40], &[(0, 0)]);
+        assert_eq!(compare(&log([0, 30, 30], &[(0, 0)]), Electable, &leader), At(Offset(30)));
     }
 }

@@ -1,0 +1,14 @@
+//! The rules of the ISR, as plain functions over state and `now`. No I/O.
+//!
+//! A leader keeps one [`Replicas`] for each partition and leader epoch. It compares the log of a
+//! subscribing follower with its own ([`Divergence`]), counts acknowledgements, and derives the end
+//! of the committed records and the ISR to propose to the controller.
+//! `docs/internals/replication.md` and `quorum-commit.md` say why these rules are safe.
+
+mod divergence;
+mod follower_progress;
+mod replicas;
+
+pub use divergence::{Divergence, LeaderLog, LogSummary, common_end};
+pub use follower_progress::{Ack, JOIN_LAG_MAX, Subscriber};
+pub use replicas::{Check, CommitRule, Replicas, WantedIsr};

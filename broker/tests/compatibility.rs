@@ -1,6 +1,6 @@
 //! The tables of docs/reference say what the code says: the APIs with their versions, and the settings of
 //! brokers and topics. To write them again:
-//! `RINGLANE_UPDATE=1 cargo test -p ringlane --test binary compatibility::`.
+//! `RINGLANE_UPDATE=1 .ci/cargo test -p ringlane --test binary compatibility::`.
 
 use std::fmt::Write;
 use std::fs;

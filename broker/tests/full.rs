@@ -1,5 +1,5 @@
 //! The tests of the `ringlane` binary that take long or need librdkafka, one module for each suite.
-//! To run one suite, name it: `cargo test --workspace --test full kill::`.
+//! To run one suite, name it: `.ci/cargo test --workspace --test full kill::`.
 #![expect(
     clippy::disallowed_methods,
     reason = "starts processes and opens sockets, outside any reactor"

@@ -1,6 +1,6 @@
 //! Runs three simulated brokers under faults, for a few seeds. This is a package of its own because
 //! all tests of `ringlane-sim` take too long for a plain `cargo test`. To replay a failure, run
-//! `cargo run -p ringlane-sim -- --brokers 3 --seed N`.
+//! `.ci/cargo run -p ringlane-sim -- --brokers 3 --seed N`.
 
 use ringlane_sim::several::seeds::try_run;
 

@@ -242,7 +242,7 @@ pub(crate) fn each_seed(test: &str, seeds: impl IntoIterator<Item = u64>, run: i
     for seed in seeds {
         let run = std::panic::AssertUnwindSafe(|| run(seed));
         if std::panic::catch_unwind(run).is_err() {
-            let command = "cargo test -p ringlane-storage --test";
+            let command = ".ci/cargo test -p ringlane-storage --test";
             eprintln!("seed {seed} failed; replay it: RINGLANE_SEED={seed} {command} {test}");
             failed.push(seed);
         }

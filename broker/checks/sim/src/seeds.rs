@@ -95,22 +95,11 @@ pub(crate) fn try_with(
 ) -> Option<Outcome> {
     let outcome = catch_unwind(run).ok();
     if outcome.is_none() {
-        let profile = profile();
-        eprintln!(
-            "failed; replay it: cargo run --profile {profile} -p ringlane-sim -- {arguments}"
-        );
+        // A replay with assertions may stop earlier than a run without them.
+        let cargo = if cfg!(debug_assertions) { ".ci/cargo run" } else { "cargo run --release" };
+        eprintln!("failed; replay it: {cargo} -p ringlane-sim -- {arguments}");
     }
     outcome
-}
-
-/// Returns the Cargo profile of this build. A replay in another may lack the assertion that failed.
-fn profile() -> &'static str {
-    let program = std::env::current_exe().unwrap_or_default();
-    match program.ancestors().take(3).any(|folder| folder.ends_with("seeds")) {
-        _ if !cfg!(debug_assertions) => "release",
-        true => "seeds",
-        false => "dev",
-    }
 }
 
 /// Runs `seed` with a standalone broker.

@@ -42,9 +42,9 @@ use ringlane_wire::ErrorCode;
 
 use crate::client::{Acks, Client, Failure, ProduceSpec, TopicSpec, batch_of};
 use crate::cluster::Cluster;
+use crate::tests::Seeds;
 
-/// Every story is told for this many seeds: more in the long mode of `.ci/run`.
-const SEEDS: std::ops::Range<u64> = 0..if option_env!("CI_LONG").is_some() { 10 } else { 4 };
+const SEEDS: Seeds = Seeds { plain: 4, long: 10 };
 
 impl Client {
     /// Produces one value to partition 0.

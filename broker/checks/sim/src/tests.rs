@@ -2,6 +2,7 @@
 //! alone, `RINGLANE_SEEDS=n` so many.
 
 use std::env;
+use std::ops::Range;
 
 use crate::seeds::{Outcome, Total, run, try_run};
 
@@ -12,6 +13,23 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// Run in this many tests at the same time, as many seeds each.
 const SLICES: u64 = 4;
 const SEEDS_A_SLICE: u64 = 12;
+
+/// How many seeds each scenario runs with, in the plain and in the long mode of `.ci/run`. The mode
+/// is read at run time, so that both use one build.
+pub(crate) struct Seeds {
+    pub(crate) plain: u64,
+    pub(crate) long: u64,
+}
+
+impl IntoIterator for Seeds {
+    type Item = u64;
+    type IntoIter = Range<u64>;
+
+    fn into_iter(self) -> Range<u64> {
+        let is_long = env::var_os("CI_LONG").is_some_and(|value| !value.is_empty());
+        0..if is_long { self.long } else { self.plain }
+    }
+}
 
 fn run_slice(slice: u64) {
     run_seeds(SLICES * SEEDS_A_SLICE, |seed| seed % SLICES == slice, try_run);

@@ -133,6 +133,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("ringlane-features", &[]),
     ("ringlane-librdkafka", &[]),
     ("ringlane-seeds", &["sim"]),
+    ("ringlane-test-features", &["sim"]),
     ("ringlane-fuzz", &["storage", "transport", "properties", "wire", "batch", "reactor"]),
     ("ringlane-share", &["wire", "batch", "reactor"]),
     (

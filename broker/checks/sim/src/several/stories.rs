@@ -80,10 +80,10 @@ use ringlane_wire::messages::describe_quorum::{PartitionData, TopicData, respons
 
 use super::{Brokers, replicas_are_equal};
 use crate::client::{Acks, Client, Failure, ProduceSpec, TopicSpec, batch_of, decode};
+use crate::tests::Seeds;
 use crate::workload::passes;
 
-/// Every story is told for this many seeds: more in the long mode of `.ci/run`.
-const SEEDS: std::ops::Range<u64> = 0..if option_env!("CI_LONG").is_some() { 5 } else { 1 };
+const SEEDS: Seeds = Seeds { plain: 1, long: 5 };
 /// The topic of all stories. It has one partition.
 const TOPIC: &str = "orders";
 

@@ -117,7 +117,7 @@ fn a_producer_that_waits_for_the_disk_is_not_idle() {
 fn produces_get_their_responses_before_a_bad_request_closes_their_connection() {
     let (too_long, no_api) =
         (&[0x7f, 0, 0, 0][..], &[0, 0, 0, 10, 0x7f, 0, 0, 0, 0, 0, 0, 0, 0, 0][..]);
-    for (seed, bad) in SEEDS.zip([too_long, no_api].into_iter().cycle()) {
+    for (seed, bad) in SEEDS.into_iter().zip([too_long, no_api].into_iter().cycle()) {
         let mut cluster = serving(seed, &[]);
         slow_down(&mut cluster, Duration::from_secs(3));
         cluster.client(async move |mut client| {

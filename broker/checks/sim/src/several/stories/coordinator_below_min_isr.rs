@@ -25,7 +25,7 @@ fn recover(brokers: &mut Brokers) -> Option<i64> {
 
 #[test]
 fn a_refused_commit_does_not_appear_after_a_restart() {
-    for (seed, is_one_in_flight) in SEEDS.zip([true, false].into_iter().cycle()) {
+    for (seed, is_one_in_flight) in SEEDS.into_iter().zip([true, false].into_iter().cycle()) {
         let mut brokers = Brokers::new(Options::seed(seed), 3);
         brokers.set("min.insync.replicas=3");
         brokers.start();

@@ -22,7 +22,7 @@ async fn arrive(mut client: Client, number: u64) -> Result<(), Failure> {
 
 #[test]
 fn a_broker_that_is_named_as_the_coordinator_takes_the_request() {
-    for (seed, count) in SEEDS.flat_map(|seed| [(seed, 1), (seed, 3)]) {
+    for (seed, count) in SEEDS.into_iter().flat_map(|seed| [(seed, 1), (seed, 3)]) {
         let mut brokers = Brokers::new(Options::seed(seed), count);
         brokers.set("offsets.topic.num.partitions=6");
         brokers.set("transaction.state.log.num.partitions=6");

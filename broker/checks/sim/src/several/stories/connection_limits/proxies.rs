@@ -68,7 +68,9 @@ fn crowd(brokers: &mut Brokers, host: HostId, addresses: Vec<SocketAddr>) -> Vec
 
 #[test]
 fn acls_limits_and_the_audit_log_see_the_client_before_and_after_a_failover() {
-    for (seed, protocol) in SEEDS.flat_map(|it| [Ssl, SaslPlaintext, SaslSsl].map(|p| (it, p))) {
+    for (seed, protocol) in
+        SEEDS.into_iter().flat_map(|it| [Ssl, SaslPlaintext, SaslSsl].map(|p| (it, p)))
+    {
         let mut brokers = trusting(seed, 3);
         secure(&mut brokers, protocol);
         brokers.set("ringlane.audit.log.file=/audit/log");

@@ -1,4 +1,5 @@
-# Builds the downloads of a tag on both architectures, and attaches them to its release.
+# Builds the downloads of a tag on both architectures, and attaches them to its release once the
+# tag has passed .ci/run.
 name: Release
 
 on:
@@ -9,6 +10,10 @@ permissions:
   contents: read
 
 jobs:
+  check:
+    uses: ./.github/workflows/ci.yml
+
+  # It restores no cache, so that a download contains nothing that another run has built.
   build:
     strategy:
       matrix:
@@ -46,7 +51,7 @@ jobs:
 
   # The only job that may write, and it runs no code of a dependency.
   publish:
-    needs: build
+    needs: [check, build]
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     permissions:

@@ -117,17 +117,18 @@ class StartupFailed(SystemExit):
 class Ringlane(Broker):
     """Our broker. `ready_ms` is the time from starting the process to its line on stdout.
 
-    Its log is in `folder`, and so is its log directory unless `data` names another place."""
+    Its log is in `folder`, and so is its log directory unless `data` names another place.
+    `wrapper` is a command that executes the broker in its own process."""
 
     def __init__(
         self, folder: pathlib.Path, settings: Iterable[str] = (), cpus: str | None = None,
         port: int = 0, program: pathlib.Path | None = None, data: pathlib.Path | None = None,
-        startup_timeout_s: float | None = None,
+        startup_timeout_s: float | None = None, wrapper: Iterable[str] = (),
     ) -> None:
         self.folder = folder
         self.folder.mkdir(parents=True, exist_ok=True)
         command = ["taskset", "-c", cpus] if cpus else []
-        command += [str(program or binary()), "start"]
+        command += [*wrapper, str(program or binary()), "start"]
         data = data or self.folder / "data"
         listen = [f"listeners=PLAINTEXT://127.0.0.1:{port}", f"log.dirs={data}"]
         for setting in [*listen, *settings, *many_shards(data)]:

@@ -12,7 +12,7 @@ import threading
 import time
 
 from clients import Audit, Load, create_topics
-from harness import Ringlane, StartupFailed, binary, free_port, wait_until
+from harness import ROOT, Ringlane, StartupFailed, binary, free_port, wait_until
 from volume import Drive, Volume, run
 
 TIMEOUT_S = 60
@@ -37,10 +37,21 @@ class Variant:
     is_on_fuse: bool = False
     is_durable: bool = True
     has_flushes: bool = True
+    # The system calls that the kernel refuses, as broker/tests/refusing names them.
+    refused_calls: str = ""
 
     def is_control(self) -> bool:
         """A control must lose records, which proves that the test can notice a loss."""
         return not (self.is_durable and self.has_flushes)
+
+
+def has_ring(broker: Ringlane) -> bool:
+    """Returns whether it runs on io_uring, and not on epoll."""
+    for descriptor in pathlib.Path(f"/proc/{broker.pid}/fd").iterdir():
+        with contextlib.suppress(FileNotFoundError):
+            if descriptor.readlink().name == "anon_inode:[io_uring]":
+                return True
+    return False
 
 
 class Trial:
@@ -78,7 +89,9 @@ class Trial:
             *SETTINGS, f"ringlane.shards={self.rng.choice(SHARDS)}",
             f"ringlane.durable={str(self.variant.is_durable).lower()}",
         ]
-        self.broker = Ringlane(self.folder, settings, port=self.port,
+        refused = self.variant.refused_calls
+        wrapper = [str(ROOT / "broker/tests/refusing"), refused] if refused else []
+        self.broker = Ringlane(self.folder, settings, port=self.port, wrapper=wrapper,
                                data=self.volume.path / "data", startup_timeout_s=TIMEOUT_S)
         return self.broker
 
@@ -89,6 +102,8 @@ class Trial:
     def cut_under_load(self, cuts: int) -> Load:
         """Returns after the last cut and the reboot, with neither broker nor load running."""
         broker = self.start_broker()
+        if has_ring(broker) == ("io_uring" in self.variant.refused_calls):
+            self.problems.append("the broker does not run on the driver of this variant")
         create_topics(broker.bootstrap)
         if not self.variant.has_flushes:
             self.volume.disable_flushes()

@@ -1,17 +1,19 @@
 """librdkafka's clients: a load that runs through all power cuts, and the audit after the last."""
 
 import collections
+import contextlib
 import functools
 import random
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any
 
 import records
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
+from harness import wait_until
 from records import PARTITIONS, TOPICS, Partition
 
 TIMEOUT_S = 60
@@ -60,6 +62,9 @@ class Load:
         self.consumed = dict.fromkeys(PARTITIONS, 0)
         self.problems: list[str] = []
         self.is_stopping = threading.Event()
+        self.is_paused = False
+        # The one record that is still to be sent during a pause.
+        self.lone_partition: Partition | None = None
         self.threads = [
             threading.Thread(target=self.report_failure, args=[task], daemon=True)
             for task in (self.produce, self.consume)
@@ -75,6 +80,23 @@ class Load:
     def promised_ends(self) -> dict[Partition, int]:
         """A record must survive once it was acknowledged or consumed."""
         return {key: max(self.acknowledged[key], self.consumed[key]) for key in PARTITIONS}
+
+    @contextlib.contextmanager
+    def after_lone_record(self) -> Iterator[None]:
+        """Pauses the load. Enters once a small record that was sent alone is acknowledged."""
+        partition = Partition("many", 0)
+        self.is_paused = True
+        self.lone_partition = partition
+
+        def has_ended() -> bool:
+            is_sent = self.lone_partition is None
+            return is_sent and self.acknowledged[partition] == self.sent[partition] or bool(self.problems)
+
+        try:
+            wait_until("a lone record is acknowledged", has_ended, TIMEOUT_S, poll_s=0.0005)
+            yield
+        finally:
+            self.is_paused = False
 
     def report_failure(self, task: Callable[[], None]) -> None:
         try:
@@ -102,7 +124,11 @@ class Load:
         }
         producers = [Producer(settings) for _ in range(PRODUCERS)]
         while not self.is_stopping.is_set():
-            if sum(map(len, producers)) < IN_FLIGHT_MAX:
+            in_flight = sum(map(len, producers))
+            if self.lone_partition and in_flight == 0:
+                self.send(producers[self.lone_partition.number % PRODUCERS], self.lone_partition, 100)
+                self.lone_partition = None
+            elif in_flight < IN_FLIGHT_MAX and not self.is_paused:
                 for partition, size in self.next_round():
                     self.send(producers[partition.number % PRODUCERS], partition, size)
             round_end = time.monotonic() + ROUND_S

@@ -10,6 +10,7 @@ import random
 import subprocess
 import threading
 import time
+from collections.abc import Callable
 
 from clients import Audit, Load, create_topics
 from harness import ROOT, Ringlane, StartupFailed, binary, free_port, wait_until
@@ -112,11 +113,7 @@ class Trial:
             while True:
                 self.await_progress(load, broker)
                 is_last = self.cuts + 1 == cuts or bool(self.problems or load.problems)
-                # The last cut is the only one of a control, and so must be under load.
-                fault = self.cut_after_acknowledgement if is_last else self.rng.choice([
-                    self.cut_at_any_time, self.cut_at_any_time, self.cut_after_acknowledgement,
-                    self.cut_after_acknowledgement, self.cut_in_recovery, self.cut_after_shutdown,
-                ])
+                fault = self.choose_fault(is_last)
                 self.note(f"cut {self.cuts + 1}: {fault.__name__}")
                 fault(load, broker)
                 self.cuts += 1
@@ -128,6 +125,17 @@ class Trial:
         finally:
             load.stop()
             self.problems += load.problems
+
+    def choose_fault(self, is_last: bool) -> Callable[[Load, Ringlane], None]:
+        # The last cut is the only one of a control, and so must be under load.
+        if is_last:
+            return self.cut_after_acknowledgement
+        if self.cuts % 3 == 0:
+            return self.cut_after_lone_record
+        return self.rng.choice([
+            self.cut_at_any_time, self.cut_at_any_time, self.cut_after_acknowledgement,
+            self.cut_after_acknowledgement, self.cut_in_recovery, self.cut_after_shutdown,
+        ])
 
     def note(self, text: str) -> None:
         """Puts the test's steps among the broker's log lines."""
@@ -167,6 +175,12 @@ class Trial:
         with contextlib.suppress(TimeoutError):
             wait_until("a record is acknowledged", lambda: load.acknowledged != before, 1, 0.0005)
         self.drive.cut_power(self.choose_persisting_percent())
+
+    def cut_after_lone_record(self, load: Load, broker: Ringlane) -> None:
+        """Under load, the syncs of segments flush the whole drive, and with it the journal. Here
+        only the journal's own write can have saved the record."""
+        with load.after_lone_record():
+            self.drive.cut_power(persisting_percent=0)
 
     def cut_in_recovery(self, load: Load, broker: Ringlane) -> None:
         """After `kill -9`, recovery finds records in the page cache that the drive never got."""

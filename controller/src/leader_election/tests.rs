@@ -9,6 +9,8 @@ use crate::image::{CoreIndex, Replica};
 #[derive(Default)]
 struct World {
     gone: BTreeSet<i32>,
+    /// They are alive, but not eligible.
+    stopping: BTreeSet<i32>,
     restarted: Option<i32>,
     crashed: Option<i32>,
     /// Their process has begun after a crash.
@@ -17,7 +19,7 @@ struct World {
 
 impl Brokers for World {
     fn is_eligible(&self, broker: BrokerId) -> bool {
-        !self.gone.contains(&broker.0)
+        self.is_live(broker) && !self.stopping.contains(&broker.0)
     }
 
     fn is_live(&self, broker: BrokerId) -> bool {
@@ -173,4 +175,44 @@ fn the_last_that_was_in_sync_leads_where_all_have_crashed() {
         let after = reconsider(&after, &both, IN_PAGE_CACHE).expect("changes");
         assert_eq!(after.leader, Some(BrokerId(0)), "{order:?}");
     }
+}
+
+#[test]
+fn a_replica_that_stays_is_preferred_to_one_that_stops_or_has_restarted() {
+    let stopping = World { stopping: [1].into(), ..without(&[0]) };
+    for world in [stopping, World { restarted: Some(1), ..without(&[0]) }] {
+        let after = reconsider(&partition(&[0, 1, 2]), &world, RULES).expect("changes");
+        assert_eq!((after.leader, after.isr), (Some(BrokerId(2)), ids(&[2])));
+    }
+}
+
+#[test]
+fn a_replica_that_stops_leads_if_no_other_in_sync_is_alive() {
+    let world = World { stopping: [1].into(), ..without(&[0]) };
+    let after = reconsider(&partition(&[0, 1]), &world, RULES).expect("changes");
+    assert_eq!(after.leader, Some(BrokerId(1)));
+}
+
+#[test]
+fn an_unclean_election_prefers_the_last_replica_in_sync_to_the_first_replica() {
+    let in_doubt = Partition { leader: None, elr: ids(&[1]), ..partition(&[2]) };
+    let world = World { back: [2].into(), ..without(&[1]) };
+    let unclean = Rules { allow_unclean: true, ..IN_PAGE_CACHE };
+    let after = reconsider(&in_doubt, &world, unclean).expect("changes");
+    assert_eq!(after.leader, Some(BrokerId(2)));
+}
+
+#[test]
+fn only_a_partition_with_a_leader_a_steady_isr_and_no_elr_skips_its_election() {
+    let healthy = partition(&[0, 1]);
+    assert!(stays_under_any_rules(&healthy, &ids(&[2])));
+    assert!(!stays_under_any_rules(&healthy, &ids(&[1])));
+    assert!(!stays_under_any_rules(&Partition { leader: None, ..healthy.clone() }, &[]));
+    assert!(!stays_under_any_rules(&Partition { elr: ids(&[2]), ..healthy }, &[]));
+}
+
+#[test]
+#[should_panic = "a leader is a replica in sync"]
+fn a_broker_without_a_replica_is_never_recorded_as_the_leader() {
+    settle(&partition(&[0]), partition(&[0]), Some(BrokerId(7)), &World::default(), RULES);
 }

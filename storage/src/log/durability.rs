@@ -289,3 +289,6 @@ impl Durability {
         self.flush_due = due.map(|due| FlushDue { from: due.from.max(durable), ..due });
     }
 }
+
+#[cfg(test)]
+mod tests;

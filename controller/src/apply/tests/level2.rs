@@ -1,12 +1,14 @@
 //! What metadata level 2 adds: records, Kafka's reassignment rule, best-log elections, growth.
 
 mod electable;
+mod isr_changes;
 mod level3;
 mod level4;
 mod level5;
 mod level6;
 mod level7;
 mod level8;
+mod ordinary_elections;
 mod recovered;
 mod settings;
 

@@ -51,3 +51,12 @@ fn the_later_of_two_recoveries_from_one_image_has_higher_counters() {
         cluster = second;
     }
 }
+
+#[test]
+fn the_stored_slack_does_not_decide_an_election_after_a_recovery() {
+    let mut cluster = recover(&level7::with_slack(), 1, 0);
+    for (broker, end, leader) in [(1, 7, None), (2, 8, None), (3, 9, Some(3))] {
+        cluster.fence(broker, false);
+        assert_eq!(level7::report(&mut cluster, broker, end), leader);
+    }
+}

@@ -129,3 +129,22 @@ fn only_with_a_slack_are_members_reported_as_lagging_or_avoided_by_consumers() {
         assert_eq!(leader.replicas.is_left_behind(BrokerId(2)), slack > 0);
     }
 }
+
+#[test]
+fn a_member_that_took_too_long_to_reach_an_earlier_log_end_is_still_left_behind() {
+    for (took, is_left_behind) in [(JOIN_LAG_MAX / 2, false), (JOIN_LAG_MAX, true)] {
+        let mut leader = Leader::caught_up(3, 1);
+        leader.acknowledge(2, 10);
+        leader.acknowledge_at(2, 100, Offset(110), NOW + took);
+        assert_eq!(leader.replicas.is_left_behind(BrokerId(2)), is_left_behind);
+    }
+}
+
+#[test]
+fn an_acknowledgement_measures_the_other_followers_only_with_a_slack() {
+    for (slack, lag) in [(0, Duration::ZERO), (1, JOIN_LAG_MAX)] {
+        let mut leader = Leader::caught_up(3, slack);
+        leader.acknowledge_at(1, 110, Offset(110), NOW);
+        assert_eq!(leader.replicas.followers[&BrokerId(2)].lag(NOW + JOIN_LAG_MAX), lag);
+    }
+}

@@ -2,11 +2,11 @@
 //!
 //! ```text
 //! follower's shard (follower.rs)              leader's core (leader.rs)
-//!   Subscribe: my offsets and epochs  ──────►   compares the logs (core/isr: divergence.rs)
+//!   Subscribe: my offsets and epochs  ──────►   compares the logs (ringlane-isr)
 //!                                     ◄──────   Align: truncate here, or empty your log
 //!   truncates, then Start             ──────►
 //!                                     ◄──────   Batches, high watermark and log start
-//!   appends, persists, then Ack       ──────►   high watermark moves (core/isr: replicas.rs)
+//!   appends, persists, then Ack       ──────►   high watermark moves (ringlane-isr)
 //! ```
 //!
 //! A follower's shard has one connection to each core that leads some of its partitions. An idle

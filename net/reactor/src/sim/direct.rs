@@ -5,8 +5,9 @@ use std::io;
 use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
-use super::disk::Disk;
+use super::disk::{Disk, Request};
 use super::file::{File, Op};
 use super::shard::Shard;
 use crate::aligned::AlignedBytes;
@@ -42,8 +43,7 @@ impl Shard {
         let started = self.disk(Op::Sync, [5, 0, 0], |disk| disk.start_sync_file_system(path))?;
         let Some(sync) = started else { return pending().await };
         self.watch(path);
-        let (latency, _) = self.world().with_host(self.host(), |host| host.disk.latency());
-        self.pause(latency).await;
+        self.pause(self.submit(Request::SyncFileSystem)).await;
         self.responds_at(path).await;
         let synced = self.disk(Op::Sync, [6, 0, 0], |disk| disk.end_sync_file_system(&sync));
         // Linux reports a failed writeback once to each descriptor of the file system (errseq_t).
@@ -70,7 +70,8 @@ impl File {
         offset: u64,
         durable: bool,
     ) -> (io::Result<()>, AlignedBytes) {
-        (self.write_in_time(&buffer[..len], offset, durable).await, buffer)
+        let latency = || self.0.shard.submit(Request::Direct { bytes: len as u64 });
+        (self.write_in_time(&buffer[..len], offset, durable, latency).await, buffer)
     }
 
     pub(crate) async fn read_direct(
@@ -88,11 +89,24 @@ impl File {
     }
 
     pub(crate) async fn write_behind(&self, bytes: Arc<Vec<u8>>, offset: u64) -> io::Result<()> {
-        self.write_in_time(&bytes, offset, false).await
+        let shard = &self.0.shard;
+        let latency = || {
+            shard.world().with_host(shard.host(), |host| {
+                host.disk.speed.dirty(self.0.inode, bytes.len());
+                host.disk.latency().0
+            })
+        };
+        self.write_in_time(&bytes, offset, false, latency).await
     }
 
     /// The write is the device's from its start: it completes in a task of its own, also when nobody waits any more.
-    async fn write_in_time(&self, bytes: &[u8], offset: u64, durable: bool) -> io::Result<()> {
+    async fn write_in_time(
+        &self,
+        bytes: &[u8],
+        offset: u64,
+        durable: bool,
+        latency: impl FnOnce() -> Duration,
+    ) -> io::Result<()> {
         let (shard, inode) = (&self.0.shard, self.0.inode);
         shard.alive().await;
         if bytes.is_empty() {
@@ -103,7 +117,7 @@ impl File {
             disk.start_direct_write(inode, offset, bytes, durable)
         })?;
         let Some(number) = started else { return pending().await };
-        let (latency, _) = shard.world().with_host(shard.host(), |host| host.disk.latency());
+        let latency = latency();
         let (sender, receiver) = oneshot();
         let file = self.clone();
         let completes = async move {
@@ -142,8 +156,10 @@ impl File {
 
     pub(crate) fn start_write_back(&self, offset: u64, len: u64) {
         if self.0.shard.is_alive() {
+            let (inode, now) = (self.0.inode, self.0.shard.now());
             self.disk(Op::WriteBack, [offset, len], |disk| {
-                disk.write_back(self.0.inode, offset, len);
+                disk.speed.submit(Request::WriteBack { inode, bytes: len }, now);
+                disk.write_back(inode, offset, len);
             });
         }
     }

@@ -29,6 +29,7 @@
 //! - The device of a directory may fail as a whole (`Simulation::fail_directory`): everything there is EIO until it is mended.
 //! - The device of a directory may hang (`Simulation::hang_directory`): see `disk/device.rs`.
 //! - A file or directory may be sealed (`Simulation::seal`): EPERM for whatever would change it.
+//! - The device may lack bandwidth or IOPS (`Simulation::narrow_disk`): see `disk/speed.rs`.
 //! - Reads may be short, and chosen ones may go wrong: see `disk/reads.rs`.
 //! - Reads that may not wait are refused now and then, as a cold cache would.
 
@@ -41,6 +42,7 @@ mod operations;
 mod outside;
 mod pages;
 mod reads;
+mod speed;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -51,6 +53,7 @@ use direct::DirectWrite;
 pub(super) use names::InodeId;
 use names::Tree;
 pub use reads::ReadFault;
+pub(super) use speed::Request;
 
 use crate::Rng;
 
@@ -137,6 +140,7 @@ pub(super) struct Disk {
     tree: Tree,
     faults: DiskFaults,
     pub(super) reads: reads::Reads,
+    pub(super) speed: speed::Speed,
     failed: device::Failed,
     hung: BTreeSet<InodeId>,
     /// Files that are being freed in steps. Sockets keep the pages that they refer to.
@@ -182,6 +186,7 @@ impl Disk {
             tree: Tree::new(),
             faults,
             reads: reads::Reads::default(),
+            speed: speed::Speed::default(),
             failed: device::Failed::default(),
             hung: BTreeSet::new(),
             shrunk: BTreeSet::new(),

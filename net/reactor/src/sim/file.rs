@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::disk::{Disk, InodeId};
+use super::disk::{Disk, InodeId, Request};
 use super::shard::Shard;
 use super::trace::Kind;
 use crate::metadata::{DirEntry, FileId, Metadata, OpenOptions};
@@ -59,6 +59,13 @@ impl Shard {
         self.alive().await;
         self.pause(latency).await;
         result
+    }
+
+    /// Gives `request` to the device, and returns how long it takes.
+    pub(super) fn submit(&self, request: Request) -> Duration {
+        let now = self.now();
+        let submit = |disk: &mut Disk| disk.latency().0 + disk.speed.submit(request, now);
+        self.world().with_host(self.host(), |host| submit(&mut host.disk))
     }
 
     async fn wait_while(self: &Rc<Self>, is_hung: impl Fn(&mut Disk) -> bool) {
@@ -197,6 +204,7 @@ impl File {
         let values = [offset, bytes.len() as u64];
         self.disk(Op::Write, values, |disk| {
             disk.inline_writes += 1;
+            disk.speed.dirty(self.0.inode, bytes.len());
             disk.write(self.0.inode, offset, bytes)
         })
     }
@@ -241,8 +249,7 @@ impl File {
         shard.alive().await;
         let started = self.disk(Op::Sync, [3, 0], |disk| disk.start_sync(self.0.inode))?;
         let Some(sync) = started else { return pending().await };
-        let (latency, _) = shard.world().with_host(shard.host(), |host| host.disk.latency());
-        shard.pause(latency).await;
+        shard.pause(shard.submit(Request::Sync(self.0.inode))).await;
         shard.responds(self.0.inode).await;
         self.disk(Op::Sync, [4, 0], |disk| disk.end_sync(&sync))
     }

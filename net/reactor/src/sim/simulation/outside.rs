@@ -168,6 +168,21 @@ impl Simulation {
         self.world.with_host(host, |host| host.assumed_bandwidth = Some(bytes_per_second));
     }
 
+    /// Limits the bytes and the requests that the disk of `host` writes in a second, until
+    /// [`Simulation::widen_disk`].
+    ///
+    /// # Panics
+    /// If a limit is 0.
+    pub fn narrow_disk(&mut self, host: HostId, bytes_per_second: u64, iops: u64) {
+        assert!(bytes_per_second > 0 && iops > 0, "a disk that writes nothing hangs");
+        self.world.with_host(host, |host| host.disk.speed.limits = Some((bytes_per_second, iops)));
+    }
+
+    /// Ends the limits of [`Simulation::narrow_disk`].
+    pub fn widen_disk(&mut self, host: HostId) {
+        self.world.with_host(host, |host| host.disk.speed = Default::default());
+    }
+
     /// How the disk of `host` fails now.
     pub fn disk_faults(&self, host: HostId) -> DiskFaults {
         self.world.with_host(host, |host| host.disk.faults())

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use ringlane_reactor::{DirectFile, Lane, OpenOptions, Queue};
 
 use super::check_invariants;
-use super::congestion::is_congested;
+use super::congestion::{is_congested, wrote_inline};
 use super::queue_writer::{queue_changed, queued_bytes_max, start_due_writes};
 use super::stats::TRACE;
 use super::sync::write_failed;
@@ -46,6 +46,32 @@ pub(crate) async fn wait_for_direct_write(log: &Log) {
     if has_queue {
         log.wait_for_writeback().await;
     }
+}
+
+/// Takes one step to empty the queue, for a batch that does not join it. The shard itself writes
+/// only a remainder, and only if that is unlikely to block it.
+///
+/// # Errors
+/// The disk's. The batches stay queued.
+pub(super) async fn drain_queue(log: &Log, manager: &LogManager) -> io::Result<()> {
+    wait_for_direct_write(log).await;
+    let needs_worker = {
+        let state = log.0.state.borrow();
+        let (queue, files) = (state.active().direct_queue(), state.active().files.as_ref());
+        let may_read = files.is_some_and(|files| files.log.page_bytes() > BLOCK_BYTES);
+        // After a failure, only an immediate write tells the append of the error.
+        let is_working = !queue.has_failed() && state.offline_reason().is_none();
+        is_working && (queue.len() >= BLOCK_BYTES || may_read || is_congested(manager))
+    };
+    if !needs_worker {
+        let began = log.0.reactor.now();
+        log.flush_buffer()?;
+        wrote_inline(manager, began);
+    } else if !start_background_write(log) {
+        // A sync has waited for its turn, and writes the queue.
+        log.0.reactor.yield_now().await;
+    }
+    Ok(())
 }
 
 /// Writes what is queued at the first poll, not durably, except for the last `remainder` bytes.

@@ -6,7 +6,7 @@ use std::io;
 use ringlane_batch::Offset;
 
 use super::choice::{Choice, LogFacts, Route, choose};
-use super::direct::wait_for_direct_write;
+use super::direct::drain_queue;
 use super::queue_writer::{queued_bytes_max, start_due_writes};
 use super::stats::TRACE;
 use super::write_once::{request_bypass, request_direct_writes};
@@ -53,8 +53,7 @@ pub(crate) async fn prepare_route(
             }
             Err(Obstacle::Queue) => {
                 turn = None;
-                wait_for_direct_write(log).await;
-                log.flush_buffer()?;
+                drain_queue(log, &manager).await?;
             }
         }
     }

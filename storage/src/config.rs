@@ -177,7 +177,7 @@ pub struct WriteOnceConfig {
     /// Any value but `u64::MAX` acts like `follows_device`.
     #[deprecated = "use `follows_device`"]
     pub saturated_pending_bytes_min: u64,
-    /// While the journal's commits have a standing queue, smaller batches bypass it, too: see
+    /// While the device lacks the bandwidth for the journal, smaller batches bypass it, too: see
     /// [`ringlane_reactor::Device::break_even_bytes`].
     pub follows_device: bool,
     /// A log is busy if it takes this many bytes in a second. Its journaled batches then reach the

@@ -19,7 +19,7 @@ use super::disks::inventory::{self, Withdrawal};
 use super::disks::missing;
 use super::offline::take_offline;
 use super::recovery::{OpenDirectory, everywhere};
-use super::{journal_size, links, managers};
+use super::{drive_speed, journal_size, links, managers};
 use crate::config::cordons;
 use crate::shard::Shard;
 use crate::shard::log_dirs::LogDirs;
@@ -301,7 +301,11 @@ impl LogDirectories {
 
     /// Creates the log managers of all shards, and deletes the logs that were reassigned.
     pub(crate) async fn create_managers(&self, shard: &Rc<Shard>) {
-        let open: Vec<_> = self.open.iter().map(OpenDirectory::for_shards).collect();
+        let mut open = Vec::new();
+        for directory in self.open.iter().map(OpenDirectory::for_shards) {
+            let write_once = drive_speed::choose(shard, &directory.path).await;
+            open.push((directory, write_once));
+        }
         let generation = self.open.iter().map(|open| open.generation).max().unwrap_or(0);
         let image = shard.controller().image();
         let largest_batch = journal_size::largest_batch(&shard.settings(&image), &image);

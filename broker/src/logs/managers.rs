@@ -6,27 +6,25 @@ use std::rc::Rc;
 use ringlane_reactor::Queue;
 use ringlane_sorted::SortedMap;
 use ringlane_storage::journal::JournalConfig;
-use ringlane_storage::{IoConfig, LogManager, LogManagerConfig, OpenLogs};
+use ringlane_storage::{IoConfig, LogManager, LogManagerConfig, OpenLogs, WriteOnceConfig};
 
 use super::journal_size;
 use super::offline::watch;
 use super::recovery::FoundDirectory;
-use crate::config::write_once_config;
 use crate::shard::Shard;
 
 /// Returns the managers by the index of their directory, and watches each for a failure.
 pub(super) fn create(
     shard: &Rc<Shard>,
-    open: &[FoundDirectory],
+    open: &[(FoundDirectory, WriteOnceConfig)],
     largest_batch: u64,
 ) -> SortedMap<usize, LogManager> {
     let config = manager_config(shard, open.len());
-    let write_once = write_once_config(&shard.config);
     // Most of a shard's logs are in its home directory, so equal parts would go unused.
     let open_logs = OpenLogs::new(shard.descriptors.logs_of_each(shard.reactor.shard_count(), 1));
     let files_max =
         shard.descriptors.journal_files_of_each(shard.reactor.shard_count(), open.len());
-    let logs = open.iter().map(|open| {
+    let logs = open.iter().map(|(open, write_once)| {
         let (recovered, mut config) = (open.recovered.clone(), config.clone());
         let mut io = io_config(shard, open.index);
         if shard.config.journal_auto_size
@@ -41,7 +39,7 @@ pub(super) fn create(
                     .min(files_max);
         }
         let logs =
-            LogManager::with_write_once(&shard.reactor, &open.path, recovered, config, write_once);
+            LogManager::with_write_once(&shard.reactor, &open.path, recovered, config, *write_once);
         logs.share_open_logs(&open_logs);
         logs.set_io_config(io);
         if let Ok(capacity) = u64::try_from(shard.config.log_buffer_bytes) {

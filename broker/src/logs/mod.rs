@@ -10,6 +10,7 @@ pub(crate) mod compaction;
 mod copies;
 pub(crate) mod directories;
 pub(crate) mod disks;
+mod drive_speed;
 pub(crate) mod full_disk;
 pub(crate) mod high_watermarks;
 mod journal_size;

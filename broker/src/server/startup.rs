@@ -80,7 +80,7 @@ pub(super) async fn run(
     let image = controller.image();
     waiting::on_disks(shard, "to recover the logs", directories.recover(shard, &image)).await?;
     high_watermarks::restore(shard, &directories.paths()).await;
-    directories.create_managers(shard).await;
+    waiting::on_disks(shard, "to measure their speed", directories.create_managers(shard)).await;
     shard.logs.disks.image_at_recovery.replace(Some(image));
     tasks::start_here(shard, Stage::Recovered);
     let opened = shard.image.wait_for_logs(controller.image().version());

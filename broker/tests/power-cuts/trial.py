@@ -17,6 +17,8 @@ from harness import ROOT, Ringlane, StartupFailed, binary, free_port, wait_until
 from volume import Drive, Volume, run
 
 TIMEOUT_S = 60
+# On a fast drive, logs change their route with nearly every batch.
+DRIVES = ["slow", "fast"]
 SETTINGS = [
     "ringlane.metrics.listener=", "ringlane.console.listener=",
     # A missing sync of a segment shows only after the journal has reused its files.
@@ -88,6 +90,7 @@ class Trial:
     def start_broker(self) -> Ringlane:
         settings = [
             *SETTINGS, f"ringlane.shards={self.rng.choice(SHARDS)}",
+            f"ringlane.journal.bypass.drive={self.rng.choice(DRIVES)}",
             f"ringlane.durable={str(self.variant.is_durable).lower()}",
         ]
         refused = self.variant.refused_calls

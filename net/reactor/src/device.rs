@@ -19,7 +19,7 @@ use crate::direct::DirectFile;
 use crate::durations::Durations;
 use crate::linux::ThreadUsage;
 use crate::reactor::Reactor;
-use crate::scheduler::{BackgroundWork, EVIDENCE_MAX, SMALL_COMMIT_BYTES, Scheduler};
+use crate::scheduler::{BackgroundWork, EVIDENCE_MAX, Report, SMALL_COMMIT_BYTES, Scheduler};
 use crate::semaphore::Semaphore;
 use crate::side::Side;
 use crate::sync::Notify;
@@ -30,6 +30,10 @@ use standing_queue::StandingQueue;
 const SAMPLED_ONE_IN: u32 = 16;
 /// After this time without a completion, an inline write would probably block, too.
 const STUCK: Duration = Duration::from_millis(100);
+/// A shard tells the scheduler of its appends and writes at most this often, since that takes a lock.
+const REPORT_INTERVAL: Duration = Duration::from_millis(10);
+/// A volume with a rate limit may let the writes of this time pass at once.
+const BURST: Duration = Duration::from_millis(100);
 /// The journal takes a sync's last partial block, so less than a block saves nothing.
 const BREAK_EVEN_BYTES: u64 = DirectFile::BLOCK_BYTES as u64;
 
@@ -47,8 +51,11 @@ struct Handle {
     queue: RefCell<StandingQueue>,
     /// See [`DeviceEstimate::sync_time`].
     sync_time: Cell<Duration>,
-    /// Written bytes that the scheduler hears of with the next appends.
-    unreported_bytes: Cell<u64>,
+    /// What the scheduler hears of next, and from when on.
+    unreported: Cell<Report>,
+    next_report: Cell<Instant>,
+    /// The scheduler's response to the last report.
+    prefers_writing_once: Cell<bool>,
     /// Indexed by [`Lane`], each with the time of its last progress.
     lanes: [Cell<(Progress, Instant)>; 2],
     began_operation: Notify,
@@ -99,8 +106,8 @@ pub struct DeviceStats {
 #[derive(Clone, Copy, PartialEq, Debug, Default)]
 #[non_exhaustive]
 pub struct DeviceEstimate {
-    /// The most that all shards have written in a second while commits queued. `None` until then,
-    /// or until a bandwidth is assumed.
+    /// The most that all shards have written in a second. `None` until commits have had a standing
+    /// queue, or a bandwidth is assumed.
     pub bytes_per_second: Option<f64>,
     /// The duration of the last group of syncs, divided by its files.
     pub sync_time: Duration,
@@ -108,7 +115,7 @@ pub struct DeviceEstimate {
     pub flush_time: Option<Duration>,
     /// See [`Device::break_even_bytes`].
     pub break_even_bytes: Option<u64>,
-    /// The shard's commits have had a standing queue within the last seconds.
+    /// Appends need all of the device's bandwidth or IOPS.
     pub is_saturated: bool,
 }
 
@@ -151,7 +158,9 @@ impl Device {
             commits: Cell::default(),
             queue: RefCell::default(),
             sync_time: Cell::default(),
-            unreported_bytes: Cell::default(),
+            unreported: Cell::default(),
+            next_report: Cell::default(),
+            prefers_writing_once: Cell::default(),
             lanes: Default::default(),
             began_operation: Notify::new(),
             is_hung: Cell::new(false),
@@ -240,20 +249,36 @@ impl Device {
             || lanes.any(|(progress, since)| progress.in_flight > 0 && now - since >= STUCK)
     }
 
-    /// Reports appended bytes, with which background work has to keep up. It takes a lock, so call
-    /// it for many appends together.
+    /// Counts appended bytes, with which background work has to keep up.
     pub fn appended(&self, bytes: u64) {
-        let now = self.0.reactor.coarse_now();
-        let mut state = self.0.scheduler.lock();
-        state.budget.appended(now, bytes);
-        let is_saturated = self.0.queue.borrow().is_standing(now);
-        state.bandwidth.wrote(now, self.0.unreported_bytes.take(), is_saturated);
+        self.report(|report| report.appended_bytes += bytes);
     }
 
     /// Counts bytes that were written to the device, other than by a commit.
     pub fn wrote(&self, bytes: u64) {
-        self.0.queue.borrow_mut().wrote(bytes, self.0.reactor.coarse_now());
-        self.0.unreported_bytes.set(self.0.unreported_bytes.get() + bytes);
+        self.report(|report| report.written_bytes += bytes);
+    }
+
+    /// Reports that `bytes` were written and synced from `began` until now, which shows that the
+    /// device has at least that bandwidth.
+    pub fn wrote_file(&self, bytes: u64, began: Instant) {
+        let took = self.0.reactor.now() - began + BURST;
+        self.0.scheduler.lock().headroom.raise(bytes as f64 / took.as_secs_f64());
+    }
+
+    fn report(&self, count: impl FnOnce(&mut Report)) {
+        let (mut report, now) = (self.0.unreported.take(), self.0.reactor.coarse_now());
+        count(&mut report);
+        if now < self.0.next_report.get() {
+            return self.0.unreported.set(report);
+        }
+        self.0.next_report.set(now + REPORT_INTERVAL);
+        let mut state = self.0.scheduler.lock();
+        if report.appended_bytes > 0 {
+            state.budget.appended(now, report.appended_bytes);
+        }
+        state.headroom.report(now, report);
+        self.0.prefers_writing_once.set(state.headroom.prefers_writing_once());
     }
 
     /// Reports that the syncs of `count` files ran from `began` until now.
@@ -263,12 +288,13 @@ impl Device {
 
     /// Reports that appends have waited for a commit to begin, from `began` until now.
     pub fn appends_queued(&self, began: Instant) {
-        self.0.queue.borrow_mut().commit_queued(began, self.0.reactor.now());
+        let stands = self.0.queue.borrow_mut().commit_queued(began, self.0.reactor.now());
+        self.report(|report| report.has_standing_queue |= stands);
     }
 
     /// Raises [`DeviceEstimate::bytes_per_second`] to a bandwidth that was measured beforehand.
     pub fn assume_bandwidth(&self, bytes_per_second: u64) {
-        self.0.scheduler.lock().bandwidth.raise(bytes_per_second as f64);
+        self.0.scheduler.lock().headroom.assume(bytes_per_second as f64);
     }
 
     /// Returns from how many bytes on a sync of their file should replace the journal. `None`
@@ -277,20 +303,22 @@ impl Device {
         self.prefers_writing_once().then_some(BREAK_EVEN_BYTES)
     }
 
-    /// Returns whether this shard's commits have queued within the last seconds, and writing each
-    /// byte once has not turned out slower.
+    /// Returns whether the device lacks the bandwidth to write the current appends twice.
     pub fn prefers_writing_once(&self) -> bool {
-        self.0.queue.borrow().prefers_writing_once(self.0.reactor.coarse_now())
+        self.0.prefers_writing_once.get()
     }
 
     /// Returns what this shard has seen of the device's speed.
     pub fn estimate(&self) -> DeviceEstimate {
+        // An idle shard would otherwise show its last decision for ever.
+        self.report(|_| ());
+        let state = self.0.scheduler.lock();
         DeviceEstimate {
-            bytes_per_second: self.0.scheduler.lock().bandwidth.bytes_per_second,
+            bytes_per_second: state.headroom.bandwidth(),
             sync_time: self.0.sync_time.get(),
             flush_time: self.0.queue.borrow().shortest_commit,
             break_even_bytes: self.break_even_bytes(),
-            is_saturated: self.0.queue.borrow().is_standing(self.0.reactor.coarse_now()),
+            is_saturated: state.headroom.is_saturated(self.0.reactor.coarse_now()),
         }
     }
 
@@ -362,11 +390,18 @@ impl Drop for Operation<'_> {
         let (cell, now) = (&handle.lanes[self.lane as usize], handle.reactor.now());
         let Progress { in_flight, completed } = cell.get().0;
         cell.set((Progress { in_flight: in_flight - 1, completed: completed + 1 }, now));
-        let Some((bytes, is_reported)) = self.commit else { return };
         let took = now - self.began;
+        if self.lane == Lane::Flush && handle.queue.borrow().has_queued(took) {
+            self.device.report(|report| report.has_queued = true);
+        }
+        let Some((bytes, is_reported)) = self.commit else { return };
         handle.stats.borrow_mut().commits.add(took);
-        handle.queue.borrow_mut().commit_ended(self.began, now);
-        self.device.wrote(bytes as u64);
+        let stands = handle.queue.borrow_mut().commit_ended(self.began, now);
+        self.device.report(|report| {
+            report.written_bytes += bytes as u64;
+            report.committed_bytes += bytes as u64;
+            report.has_standing_queue |= stands;
+        });
         if is_reported {
             let computed = self.cpu_time.map(|at| handle.reactor.cpu_time().saturating_sub(at));
             handle.scheduler.commit_ended(now, bytes, took, computed);

@@ -1,9 +1,10 @@
 //! The I/O scheduler of one device, which all shards of the process share. Commits come first:
-//! `pacing` spaces them, and `budget` gives all other I/O the rate that does not delay them. Both
-//! are plain functions over state and `now`. [`crate::Device`] does the waiting.
+//! `pacing` spaces them, and `budget` gives all other I/O the rate that does not delay them.
+//! `headroom` says whether appends fit through the journal. All are plain functions over state and
+//! `now`. [`crate::Device`] does the waiting.
 
-mod bandwidth;
 mod budget;
+mod headroom;
 mod pacing;
 
 use std::collections::BTreeMap;
@@ -16,8 +17,9 @@ use std::time::Duration;
 use crate::clock::Instant;
 use crate::linux::{BlockCounters, BlockDevice};
 use crate::sync::OneshotSender;
-use bandwidth::Bandwidth;
 use budget::Budget;
+use headroom::Headroom;
+pub(crate) use headroom::Report;
 pub(crate) use pacing::EVIDENCE_MAX;
 use pacing::Pacing;
 
@@ -64,7 +66,7 @@ pub(crate) struct Scheduler {
 pub(crate) struct State {
     pub(crate) pacing: Pacing,
     pub(crate) budget: Budget,
-    pub(crate) bandwidth: Bandwidth,
+    pub(crate) headroom: Headroom,
     /// When the scrub rate covers all that the scrubbers of the device have read.
     pub(crate) scrub_paid_at: Instant,
     /// The end and the duration of the last slow commit that was logged.

@@ -31,8 +31,6 @@ use crate::volumes;
 const IDLE_INTERVAL: Duration = Duration::from_secs(5);
 /// How long to wait after a failed round, if the journal waits for one.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
-/// The scheduler hears of appends in steps of this size.
-const REPORTED_BYTES: u64 = 256 << 10;
 /// How many bytes may be appended before other tasks run.
 const STRETCH_BYTES: u64 = 64 << 10;
 
@@ -70,8 +68,6 @@ pub(crate) struct Rounds {
     began: Cell<Instant>,
     /// How many files the journal may use beyond its configuration.
     extra_files: Cell<u32>,
-    /// Appended since the last report to the scheduler.
-    unreported_bytes: Cell<u64>,
     /// The device's checkpoint clock when this shard last looked.
     seen_clock: Cell<u64>,
     /// Bytes appended since other tasks last ran.
@@ -115,12 +111,10 @@ impl LogManager {
     pub(crate) fn appended(&self, bytes: usize, is_cached: bool) {
         let rounds = &self.0.rounds;
         rounds.bytes.set(rounds.bytes.get() + bytes as u64);
-        rounds.unreported_bytes.set(rounds.unreported_bytes.get() + bytes as u64);
-        if rounds.unreported_bytes.get() >= REPORTED_BYTES {
-            self.0.device.appended(rounds.unreported_bytes.take());
-        }
+        self.0.device.appended(bytes as u64);
         if is_cached {
-            rounds.writeout.appended(bytes as u64, &rounds.dirty.borrow());
+            let now = self.0.reactor.coarse_now();
+            rounds.writeout.appended(bytes as u64, now, &rounds.dirty.borrow());
         }
         self.0.writer.memory().appended(bytes as u64);
         let grown = if rounds.extra_files.get() > 0 { self.journal_bytes() / 2 } else { 0 };

@@ -5,12 +5,18 @@
 use std::cell::Cell;
 use std::time::Duration;
 
+use ringlane_reactor::Instant;
+
 use super::log_part::start_writeout;
 use crate::log::Log;
 use crate::manager::LogManager;
 
 /// The writeout of as many bytes starts each time this many were appended.
 const STEP_BYTES: u64 = 1 << 20;
+
+/// At a low rate a smaller step starts after this time: a narrow drive needs long for a whole one,
+/// and commits wait behind it.
+const STEP_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A log with fewer new bytes is left for later: small pieces cost more than they spare.
 const LEAST_BYTES: u64 = 32 << 10;
@@ -26,17 +32,19 @@ const LOOKS_MAX: usize = 64;
 pub(crate) struct Writeout {
     /// Appended since the last step.
     bytes: Cell<u64>,
+    stepped_at: Cell<Instant>,
     next: Cell<usize>,
 }
 
 impl Writeout {
     /// Notes appended bytes, and now and then starts the writeout of as many.
-    pub(crate) fn appended(&self, bytes: u64, dirty: &[Log]) {
-        self.bytes.set(self.bytes.get() + bytes);
-        if self.bytes.get() < STEP_BYTES {
-            return;
+    pub(crate) fn appended(&self, bytes: u64, now: Instant, dirty: &[Log]) {
+        let bytes = self.bytes.take() + bytes;
+        let is_late = bytes >= 2 * LEAST_BYTES && now >= self.stepped_at.get() + STEP_INTERVAL;
+        if bytes < STEP_BYTES && !is_late {
+            return self.bytes.set(bytes);
         }
-        self.bytes.set(0);
+        self.stepped_at.set(now);
         let mut started = 0;
         for _ in 0..dirty.len().min(LOOKS_MAX) {
             let next = self.next.get() % dirty.len();

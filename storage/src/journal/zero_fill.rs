@@ -27,6 +27,7 @@ impl Journal {
         let this = self.clone();
         let run = async move {
             let mut buffer = this.0.reactor.direct_buffer(PIECE_BYTES);
+            let (began, mut filled_bytes) = (this.0.reactor.now(), 0);
             loop {
                 let wants_zeros = || this.0.state.borrow().wants_zeros();
                 while wants_zeros().is_some() && this.0.device.estimate().is_saturated {
@@ -37,6 +38,7 @@ impl Journal {
                 let Some(index) = wants_zeros() else { break };
                 let written;
                 (written, buffer) = this.fill_piece(index, buffer).await;
+                filled_bytes += written.as_ref().unwrap_or(&0);
                 if let Err(error) = written {
                     this.0.state.borrow_mut().files.give_up_zeros(index);
                     // This does no harm yet. The first group that goes there finds out whether the
@@ -45,16 +47,18 @@ impl Journal {
                 }
                 this.0.changed.notify_all();
             }
+            this.0.device.wrote_file(filled_bytes, began);
             this.0.state.borrow_mut().filling = false;
         };
         self.0.reactor.spawn(Queue::Background, run).detach();
     }
 
+    /// Returns how many bytes it has written.
     async fn fill_piece(
         &self,
         index: usize,
         buffer: DirectBuffer,
-    ) -> (io::Result<()>, DirectBuffer) {
+    ) -> (io::Result<u64>, DirectBuffer) {
         let (file, zeros) = self.0.state.borrow_mut().files.begin_zeros(index, PIECE_BYTES as u64);
         let bytes = usize::try_from(zeros.end - zeros.start).expect("a piece is short");
         assert!(bytes.is_multiple_of(BLOCK_BYTES), "a file has whole blocks");
@@ -68,7 +72,7 @@ impl Journal {
             self.0.device.wrote(bytes as u64);
             self.0.state.borrow_mut().files.end_zeros(index);
         }
-        (written, buffer)
+        (written.map(|()| bytes as u64), buffer)
     }
 }
 

@@ -14,6 +14,7 @@ mod log_directory;
 mod log_stories;
 mod many_logs;
 mod model;
+mod narrow_drive;
 mod open_files;
 mod producer_ages;
 mod real_disk;

@@ -232,6 +232,20 @@ fn a_busy_log_is_acknowledged_by_the_journal_and_reaches_its_segment_by_direct_w
 }
 
 #[test]
+fn the_remainder_of_a_log_that_falls_idle_reaches_its_segment() {
+    run(|reactor| async move {
+        let (_, log) = create(&reactor, SegmentWriter::Direct).await;
+        append_large(&log).await;
+        durable(&log).await;
+        let segment = async || reactor.disk().read(Path::new(SEGMENT), 1 << 20).await.unwrap();
+        let (early, all) = (segment().await, read_all(&log).await);
+        assert!(early.len() < all.len(), "the remainder is queued, and readers get it");
+        reactor.sleep(Duration::from_secs(3)).await;
+        assert!(segment().await == all);
+    });
+}
+
+#[test]
 fn a_deferred_journal_is_created_for_the_first_log_and_protects_it() {
     let (mut simulation, host) = world(Options::seed(1));
     simulation.block_on(host, |reactor| async move {

@@ -44,6 +44,8 @@ const SETTINGS: &[&str] = &[
     "log.retention.ms=-1",
     "ringlane.journal.file.bytes=65536",
     "ringlane.journal.files=2",
+    // `writing.rs` draws the others.
+    "ringlane.journal.bypass.drive=slow",
     // Stories reach the errors of a disk that is really full.
     "ringlane.disk.reserve.bytes=0",
     "offsets.topic.num.partitions=3",

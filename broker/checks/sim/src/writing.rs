@@ -54,6 +54,8 @@ impl Writing {
             settings[0] = "ringlane.journal.bypass.bytes=21000".to_owned();
             return Self { settings, padding_bytes_max: MOSTLY_PADDED_FROM, disk_latency: None };
         }
+        let drive = ["slow", "auto", "fast"][rng.below(3) as usize];
+        settings.push(format!("ringlane.journal.bypass.drive={drive}"));
         // The write buffer takes no batch above 16 KiB.
         Self { settings, padding_bytes_max: 22_000, disk_latency }
     }

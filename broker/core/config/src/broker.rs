@@ -23,6 +23,7 @@ use super::policy::{
 use super::security;
 use super::table::settings;
 use super::value::{Endpoints, above_zero, any, not_empty, security_protocol, within};
+use super::write_once::DriveSpeed;
 
 const MIB: i32 = 1024 * 1024;
 
@@ -297,8 +298,11 @@ settings! {
         "A partition with this many bytes waiting for the disk writes them once, to its segment, \
          instead of also to the journal. -1 sends everything through the journal.";
     fixed journal_bypass_auto: bool = true, "ringlane.journal.bypass.auto", any,
-        "While commits queue for the disk, also writes smaller appends once if that is faster. \
-         Defaults to false if ringlane.journal.bypass.bytes is set.";
+        "Also writes smaller appends once: on a fast drive, and while a drive lacks the bandwidth \
+         for the journal. Defaults to false if ringlane.journal.bypass.bytes is set.";
+    fixed journal_bypass_drive: DriveSpeed = DriveSpeed::Auto, "ringlane.journal.bypass.drive", any,
+        "On a fast drive, a partition with 12 KiB waiting for the disk writes them once. auto \
+         measures each log directory at startup; fast and slow decide for all.";
     fixed segment_writer: SegmentWriter = SegmentWriter::Adaptive, "ringlane.segment.writer", any,
         "How busy partitions write their segments: direct (O_DIRECT), cached (page cache), \
          or adaptive, which is direct except for partitions whose readers lag.";

@@ -78,4 +78,4 @@ pub use topic::HIDDEN_TOPIC_KEYS;
 pub use topic::{TopicConfig, broker_synonym};
 pub use value::{Endpoint, Type};
 #[doc(hidden)]
-pub use write_once::write_once_config;
+pub use write_once::{DriveSpeed, write_once_config};

@@ -25,6 +25,36 @@ impl Value for SegmentWriter {
     }
 }
 
+/// The value of `ringlane.journal.bypass.drive`: whether a drive syncs a segment so fast that busy
+/// partitions need no journal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum DriveSpeed {
+    /// It is measured at startup.
+    Auto,
+    /// Busy partitions write each byte once.
+    Fast,
+    /// They use the journal while the drive has room for it.
+    Slow,
+}
+
+const SPEEDS: [(&str, DriveSpeed); 3] =
+    [("auto", DriveSpeed::Auto), ("fast", DriveSpeed::Fast), ("slow", DriveSpeed::Slow)];
+
+impl Value for DriveSpeed {
+    const TYPE: Type = Type::String;
+
+    fn parse(text: &str) -> Result<Self, String> {
+        let found = SPEEDS.iter().find(|(name, _)| *name == text);
+        found.map(|(_, speed)| *speed).ok_or_else(|| "must be auto, fast or slow".into())
+    }
+
+    fn show(&self) -> String {
+        let found = SPEEDS.iter().find(|(_, speed)| speed == self);
+        found.expect("every speed has a name").0.to_owned()
+    }
+}
+
 /// Returns the settings of storage for writing batches once.
 pub fn write_once_config(broker: &BrokerConfig) -> WriteOnceConfig {
     let mut config = WriteOnceConfig::default();

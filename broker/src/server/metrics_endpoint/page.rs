@@ -123,13 +123,14 @@ families! {
     BackgroundWait: Counter, "background_wait_seconds_total", ["directory"],
         "How long background work, deletions and cold reads waited for that budget.";
     DeviceBandwidth: Gauge, "device_bandwidth_bytes_per_second", ["directory"],
-        "The most written in a second while commits queued, or as measured. 0 before either.";
+        "The most written in a second, or as measured. 0 until commits have had a standing queue.";
     DeviceSync: Gauge, "device_sync_seconds", ["directory"],
         "The time to write and sync the last group of segments, for each of them.";
     DeviceFlush: Gauge, "device_flush_seconds", ["directory"],
         "The shortest durable write to a journal so far.";
     DeviceBreakEven: Gauge, "device_break_even_bytes", ["directory"],
-        "While commits queue, a partition with this many pending bytes writes them once. Else 0.";
+        "While the device is too busy for the journal, a partition with this many pending bytes \
+         writes them once. Else 0.";
     BypassedBytes: Counter, "journal_bypassed_bytes_total", ["directory"],
         "Bytes of durable batches that were written only to their segments.";
     DirectBytes: Counter, "segment_direct_bytes_total", ["directory"],

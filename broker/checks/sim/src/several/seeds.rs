@@ -145,14 +145,25 @@ fn draw_storage(brokers: &mut Brokers, rng: &mut Rng) {
     }
 }
 
-/// In some seeds, slows the disks of the running brokers until their commits have a standing queue.
-/// What follows then meets logs that write once for that reason.
+/// In some seeds, slows or narrows the disks of the running brokers until their commits have a
+/// standing queue. What follows then meets logs that write once for that reason.
 fn saturate_disks(brokers: &mut Brokers) {
     let Some(slow) = Writing::of_seed(brokers.simulation.seed()).disk_latency else { return };
     let usual = brokers.simulation.disk_faults(brokers.member(1).host).latency_max;
-    brokers.nodes().for_each(|node| brokers.set_disk_latency(node, slow));
+    let is_narrow = slow.as_millis().is_multiple_of(2);
+    for node in brokers.nodes() {
+        let host = brokers.member(node).host;
+        match is_narrow {
+            true => brokers.simulation.narrow_disk(host, 500_000, 100),
+            false => brokers.set_disk_latency(node, slow),
+        }
+    }
     brokers.simulation.run_for(Duration::from_secs(3));
-    brokers.nodes().for_each(|node| brokers.set_disk_latency(node, usual));
+    for node in brokers.nodes() {
+        let host = brokers.member(node).host;
+        brokers.simulation.widen_disk(host);
+        brokers.set_disk_latency(node, usual);
+    }
 }
 
 fn draw_brokers(options: Options, count: i32, faults: &[Fault], rng: &mut Rng) -> Brokers {

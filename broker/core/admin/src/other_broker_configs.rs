@@ -66,10 +66,10 @@ pub(crate) fn without_effect<'a>(
     names.retain(|name| matches!(Alterable::of(name), Alterable::Ignored(_)));
     names.extend(KafkaOnly::all().filter(|_| started.is_some()).map(|known| known.name));
     let describe = |name: &'a str| {
-        let known = match Alterable::of(name) {
+        let known = KafkaOnly::find(name).or_else(|| match Alterable::of(name) {
             Alterable::Ignored(known) => known,
-            _ => KafkaOnly::find(name),
-        };
+            _ => None,
+        });
         let altered = alterations
             .iter()
             .filter_map(|&(source, altered)| Some((name, altered.get(name)?.as_str(), source)));

@@ -109,12 +109,12 @@ pub(super) struct Key<'a> {
 impl<'a> Key<'a> {
     /// Parses a key in lower case. `None` if it has nothing to do with security.
     pub(super) fn parse(key: &'a str) -> Option<Self> {
-        let split = |meaning: fn(&str) -> Option<Meaning>| {
-            name_starts(key)
-                .into_iter()
-                .find_map(|at| Some(Self { prefix: &key[..at], meaning: meaning(&key[at..])? }))
-        };
-        let parsed = split(exact).or_else(|| split(misspelled))?;
+        Self::parse_by(key, exact).or_else(|| Self::parse_by(key, misspelled))
+    }
+
+    fn parse_by(key: &'a str, meaning: fn(&str) -> Option<Meaning>) -> Option<Self> {
+        let split = |at: usize| Some(Self { prefix: &key[..at], meaning: meaning(&key[at..])? });
+        let parsed = name_starts(key).into_iter().find_map(split)?;
         Some(Self { meaning: parsed.misplaced().unwrap_or(parsed.meaning), ..parsed })
     }
 
@@ -174,13 +174,17 @@ fn exact(name: &str) -> Option<Meaning> {
 }
 
 fn misspelled(name: &str) -> Option<Meaning> {
-    let is_near = |known: &&str| strsim::osa_distance(known, name) <= TYPO_DISTANCE_MAX;
+    // The lengths rule out most names, and a distance takes microseconds.
+    let is_near = |known: &&str| {
+        known.len().abs_diff(name.chars().count()) <= TYPO_DISTANCE_MAX
+            && strsim::osa_distance(known, name) <= TYPO_DISTANCE_MAX
+    };
     RESTRICTIONS.iter().copied().find(is_near).map(Meaning::Misspelled)
 }
 
 /// Returns the row for `key`, which may have a listener's prefix.
 pub fn security_setting(key: &str) -> Option<&'static SecuritySetting> {
-    match Key::parse(key)?.meaning {
+    match Key::parse_by(key, exact)?.meaning {
         Meaning::Setting(row) => Some(row),
         _ => None,
     }
@@ -188,7 +192,7 @@ pub fn security_setting(key: &str) -> Option<&'static SecuritySetting> {
 
 /// Returns why `key` has no effect, if it is one of Kafka's security settings that are ignored.
 pub(crate) fn reason_without_effect(key: &str) -> Option<&'static str> {
-    match Key::parse(key)?.meaning {
+    match Key::parse_by(key, exact)?.meaning {
         Meaning::WithoutEffect(reason) => Some(reason),
         _ => None,
     }

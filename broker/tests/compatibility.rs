@@ -72,7 +72,7 @@ const SUBJECTS: &[(&str, &str)] = &[
     ("Console", "ringlane.console. ringlane.http."),
     ("Schema registry", "ringlane.registry. confluent."),
     ("REST proxy", "ringlane.rest."),
-    ("Shards", "ringlane.shards ringlane.reactor ringlane.core. ringlane.spin."),
+    ("Shards", "ringlane.shards ringlane.topic. ringlane.reactor ringlane.core. ringlane.spin."),
     ("Memory", "ringlane.memory."),
     (SELF_TUNING, ""),
     ("Accepted for compatibility", "preallocate internal. max.decompressed. message."),

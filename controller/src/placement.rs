@@ -3,6 +3,7 @@
 
 mod brokers;
 mod leaders;
+mod topic_cores;
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -15,6 +16,7 @@ use crate::image::{BrokerId, ClusterImage, CoreCounts, CoreIndex, Replica};
 
 pub(crate) use brokers::BrokerLoads;
 pub(crate) use leaders::{LeaderCounts, place_by_leader};
+pub(crate) use topic_cores::TopicCores;
 
 /// How many replicas each core of each broker owns. Only the brokers that are asked for are read.
 pub(crate) struct CoreLoads {
@@ -37,8 +39,18 @@ impl CoreLoads {
     }
 
     /// Returns the place of a new replica on `broker`: the first of its least loaded cores.
-    pub(crate) fn next_on(&self, broker: BrokerId) -> Replica {
+    fn next_on(&self, broker: BrokerId) -> Replica {
         Replica { broker, core: CoreIndex(least_loaded(self.on(broker)) as u16) }
+    }
+
+    /// Like [`Self::next_on`], among the cores that a topic may use.
+    pub(crate) fn next_within(&self, broker: BrokerId, cores: &TopicCores) -> Replica {
+        let loads = self.on(broker);
+        Replica { broker, core: cores.cheapest(loads.len(), |core| loads[core]) }
+    }
+
+    fn core_count(&self, broker: BrokerId) -> usize {
+        self.by_broker.get(&broker).expect("it is a registered broker").0.into()
     }
 
     /// Places one more replica on `broker`.

@@ -1,6 +1,6 @@
 //! Making partitions out of assigned brokers, for new topics and for ones that grow.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ringlane_batch::LeaderEpoch;
 
@@ -10,7 +10,7 @@ use crate::command::NewPartitions;
 use crate::features::MetadataLevel;
 use crate::image::{BrokerId, ClusterImage, Partition, Topic};
 use crate::outcome::CommandError;
-use crate::placement::{self, CoreLoads, LeaderCounts, place_by_leader};
+use crate::placement::{self, CoreLoads, LeaderCounts, TopicCores, place_by_leader};
 
 /// Turns brokers into partitions: cores are chosen as it goes, so that all partitions of a command spread evenly.
 pub(super) struct Placer {
@@ -38,7 +38,7 @@ impl Placer {
     pub(super) fn partitions(
         &mut self,
         image: &ClusterImage,
-        present: &[Partition],
+        (configs, present): (&BTreeMap<String, String>, &[Partition]),
         assignments: Vec<Vec<BrokerId>>,
         chosen: bool,
     ) -> Result<Vec<Partition>, CommandError> {
@@ -50,9 +50,10 @@ impl Placer {
         }
         self.room -= assignments.len();
         let mut of_topic = LeaderCounts::of(present);
+        let mut allowed = TopicCores::of(&self.loads, image.shards_max(configs), present);
         Ok(assignments
             .iter()
-            .map(|brokers| self.partition(image, &mut of_topic, brokers))
+            .map(|brokers| self.partition(image, &mut of_topic, &mut allowed, brokers))
             .collect())
     }
 
@@ -60,10 +61,11 @@ impl Placer {
         &mut self,
         image: &ClusterImage,
         of_topic: &mut LeaderCounts,
+        allowed: &mut TopicCores,
         brokers: &[BrokerId],
     ) -> Partition {
         let replicas = match &mut self.leaders {
-            Some(all) => place_by_leader(&mut self.loads, all, of_topic, brokers),
+            Some(all) => place_by_leader(&mut self.loads, all, of_topic, allowed, brokers),
             None => brokers.iter().map(|&broker| self.loads.place(broker)).collect(),
         };
         let isr: Vec<BrokerId> =
@@ -167,8 +169,8 @@ fn create(
             .choose(image, (topic.id, &topic.partitions), additional, replicas)
             .map_err(|error| CommandError::InvalidReplicationFactor(error.to_string()))?,
     };
-    let added =
-        placer.partitions(image, &topic.partitions, assignments, new.assignments.is_none())?;
+    let present = (&topic.configs, &topic.partitions[..]);
+    let added = placer.partitions(image, present, assignments, new.assignments.is_none())?;
     assert_eq!(added.len(), additional, "as many partitions as asked for");
     image.add_partitions(topic.id, added);
     Ok(())

@@ -8,7 +8,7 @@ use crate::features::MetadataLevel;
 use crate::image::{BrokerId, ClusterImage, Partition, Replica, Topic};
 use crate::leader_election;
 use crate::outcome::CommandError;
-use crate::placement::CoreLoads;
+use crate::placement::{CoreLoads, TopicCores};
 use crate::replica_fault::is_intact;
 use crate::slack::slack_of;
 
@@ -34,7 +34,8 @@ pub(super) fn reassign(
     let id = PartitionId { topic: topic.id, partition: asked.partition };
     let is_v2 = image.metadata_level() >= MetadataLevel::V2;
     let target = target(image, partition, may_change_replication, asked)?;
-    let aimed = aimed_at(loads, partition, &target, is_v2 && asked.brokers.is_some());
+    let allowed = TopicCores::of(loads, image.shards_max(&topic.configs), &topic.partitions);
+    let aimed = aimed_at(loads, allowed, partition, &target, is_v2 && asked.brokers.is_some());
     check_clean(image, topic, partition, &aimed, asked)?;
     let after = advance(image, id, aimed);
     let electorate = Electorate { image, restart: None };
@@ -142,6 +143,7 @@ fn original(partition: &Partition) -> Vec<BrokerId> {
 /// may have the committed records stay until the end, listed as both adding and removing.
 fn aimed_at(
     loads: &CoreLoads,
+    mut allowed: TopicCores,
     partition: &Partition,
     target: &[BrokerId],
     retains_copies: bool,
@@ -156,7 +158,11 @@ fn aimed_at(
     let adding = brokers.clone().filter(|b| !before.contains(b)).collect();
     let replica = |broker| {
         let present = partition.replicas.iter().copied().find(|replica| replica.broker == broker);
-        present.unwrap_or_else(|| loads.next_on(broker))
+        present.unwrap_or_else(|| {
+            let new = loads.next_within(broker, &allowed);
+            allowed.add(loads, &[new]);
+            new
+        })
     };
     let replicas: Vec<Replica> = brokers.map(replica).collect();
     let stays = |broker: &BrokerId| replicas.iter().any(|replica| replica.broker == *broker);

@@ -2,6 +2,7 @@
 
 mod invariants;
 mod level2;
+mod shard_limits;
 
 use std::collections::BTreeMap;
 

@@ -30,7 +30,8 @@ fn create(
     } else {
         manual_brokers(image, new)?
     };
-    let partitions = placer.partitions(image, &[], assignments, new.assignments.is_empty())?;
+    let partitions =
+        placer.partitions(image, (&new.configs, &[]), assignments, new.assignments.is_empty())?;
     let created = CreatedTopic {
         name: new.name.clone(),
         id: new.id,

@@ -1,4 +1,5 @@
-//! The settings by which elections and commits are decided, as the topic and all brokers give them.
+//! The settings by which elections, commits and placement are decided, as the topic and all brokers
+//! give them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -6,11 +7,13 @@ use std::sync::Arc;
 use super::{Broker, ClusterImage, Partition, Topic};
 use crate::features::MetadataLevel;
 
-const KEYS: [&str; 4] = [
+const SHARDS_MAX: &str = "ringlane.topic.shards.max";
+const KEYS: [&str; 5] = [
     "min.insync.replicas",
     "unclean.leader.election.enable",
     "ringlane.durable",
     "ringlane.commit",
+    SHARDS_MAX,
 ];
 
 /// The distinct values that the brokers have for each of [`KEYS`], so that a partition need not ask
@@ -57,7 +60,14 @@ impl ClusterImage {
     /// The values of a setting that brokers use for `topic`. The first of these counts: the
     /// topic's, the broker's dynamic one (from level 2 on), the cluster's, the broker's file.
     fn values<'a>(&'a self, topic: &'a Topic, key: &'a str) -> impl Iterator<Item = &'a str> {
-        let of_topic = topic.configs.get(key);
+        self.values_over(topic.configs.get(key), key)
+    }
+
+    fn values_over<'a>(
+        &'a self,
+        of_topic: Option<&'a String>,
+        key: &'a str,
+    ) -> impl Iterator<Item = &'a str> {
         let is_v2 = self.metadata_level() >= MetadataLevel::V2;
         let noted = self.broker_values.0.get(key).filter(|_| of_topic.is_none());
         let must_look = of_topic.is_none() && noted.is_none();
@@ -79,6 +89,14 @@ impl ClusterImage {
         let is_v2 = self.metadata_level() >= MetadataLevel::V2;
         self.values(topic, key)
             .any(|value| value == word || (is_v2 && value.eq_ignore_ascii_case(word)))
+    }
+
+    /// How many shards of each broker a topic with these settings may use, if that is limited and
+    /// the metadata level is 10 or higher. Where the brokers differ, the smallest limit counts.
+    pub fn shards_max(&self, topic_configs: &BTreeMap<String, String>) -> Option<usize> {
+        let values = self.values_over(topic_configs.get(SHARDS_MAX), SHARDS_MAX);
+        let limit = values.filter_map(|value| value.parse().ok()).filter(|it| *it > 0).min();
+        limit.filter(|_| self.metadata_level() >= MetadataLevel::V10)
     }
 
     /// How many replicas of a partition must be in sync before its high watermark moves

@@ -4,8 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use super::CoreLoads;
-use crate::image::{BrokerId, ClusterImage, CoreCounts, CoreIndex, Partition, Replica};
+use super::{CoreLoads, TopicCores};
+use crate::image::{BrokerId, ClusterImage, CoreCounts, Partition, Replica};
 
 /// From this many cores on, core 0 leads less: it also runs the controller and the heartbeats.
 const LIGHTER_FIRST_CORE_FROM: usize = 8;
@@ -44,12 +44,13 @@ impl LeaderCounts {
     }
 }
 
-/// Places a partition on `brokers`, of which the first leads. Its core is the one with the fewest
-/// leaders of the topic, then of all topics, then with the fewest replicas on these brokers.
+/// Places a partition on `brokers`, of which the first leads. Its core is the `allowed` one with the
+/// fewest leaders of the topic, then of all topics, then with the fewest replicas on these brokers.
 pub(crate) fn place_by_leader(
     loads: &mut CoreLoads,
     all: &mut LeaderCounts,
     of_topic: &mut LeaderCounts,
+    allowed: &mut TopicCores,
     brokers: &[BrokerId],
 ) -> Vec<Replica> {
     let core_count = loads.on(brokers[0]).len();
@@ -62,12 +63,16 @@ pub(crate) fn place_by_leader(
             let leaders = if is_lighter { 2 * all[core] + 1 } else { all[core] };
             (of_topic[core], leaders, alike.iter().map(|loads| loads[core]).sum::<u32>())
         };
-        CoreIndex((0..core_count).min_by_key(|core| cost(*core)).expect("it has a core") as u16)
+        allowed.cheapest(core_count, cost)
     };
     // With another number of cores, equal numbers would leave some of them idle.
-    let place = |&broker: &BrokerId| match loads.on(broker).len() == core_count {
-        true => Replica { broker, core },
-        false => loads.next_on(broker),
+    let place = |&broker: &BrokerId| {
+        let replica = match loads.on(broker).len() == core_count {
+            true => Replica { broker, core },
+            false => loads.next_within(broker, allowed),
+        };
+        allowed.add(loads, &[replica]);
+        replica
     };
     let replicas: Vec<Replica> = brokers.iter().map(place).collect();
     loads.replace(&[], &replicas);

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use ringlane_acl::Operation;
 use ringlane_config::alterable::{Alterable, check_ignored, is_ignored_list};
 use ringlane_config::cordons;
-use ringlane_config::{BrokerConfig, TopicConfig, Type, check_commit, check_page_cache_default};
+use ringlane_config::{
+    BrokerConfig, TopicConfig, Type, check_commit, check_page_cache_default, shards_max_refusal,
+};
 use ringlane_controller::{
     BrokerId, ClusterImage, Command, CommandError, ConfigAlteration, ConfigChange, ConfigResource,
     Outcome,
@@ -169,7 +171,9 @@ fn alteration(
     }
     let after = topic_config_after(node, image, &target, &changes);
     let is_default = matches!(target, ConfigResource::Broker(_));
-    check_commit(&after, named.iter().copied(), image.metadata_level())
+    let (keys, level) = (named.iter().copied(), image.metadata_level());
+    check_commit(&after, keys.clone(), level)
+        .and_then(|()| shards_max_refusal(&after, keys, level).map_or(Ok(()), Err))
         .and_then(|()| match is_default && !after.durable && named.contains("ringlane.durable") {
             true => check_page_cache_default(image),
             false => Ok(()),

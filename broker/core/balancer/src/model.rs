@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use ringlane_batch::TopicId;
 use ringlane_client::balance::Reason;
 use ringlane_controller::{
     BrokerId, BrokerMode, ClusterImage, Partition, PartitionId, Replica, is_cordoned,
@@ -40,6 +41,8 @@ pub(crate) struct Model {
     pub(crate) items: Vec<Item>,
     pub(crate) disk_max_percent: u64,
     pub(crate) failures: Failures,
+    /// The topics with `ringlane.topic.shards.max`.
+    pub(crate) shards_max: BTreeMap<TopicId, usize>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -145,8 +148,9 @@ impl Model {
             }
         });
         let (disk_max_percent, failures) = (settings.disk_max_percent, Failures::new());
-        let mut model =
-            Self { nodes: nodes.collect(), items: Vec::new(), disk_max_percent, failures };
+        let limits = image.topics().filter_map(|it| Some((it.id, image.shards_max(&it.configs)?)));
+        let (nodes, shards_max) = (nodes.collect(), limits.collect());
+        let mut model = Self { nodes, items: Vec::new(), disk_max_percent, failures, shards_max };
         let own = reassignments::own(image, &State::of(image));
         for (id, state) in partitions(image) {
             let is_leaving = |broker| model.nodes[model.index_of(broker)].standing.is_leaving();

@@ -258,6 +258,9 @@ settings! {
         "When a record is committed. With isr, once every replica in sync has it. With quorum, once \
          min.insync.replicas replicas and a majority have it on disk, so that a slow one delays \
          nothing.";
+    dynamic topic_shards_max: i64 = -1, "ringlane.topic.shards.max", unlimited_or_at_least_one,
+        "The most shards of each broker that have replicas of a topic, or -1. It applies to new \
+         replicas, and to the others with `ringlane cluster rebalance --shards`.";
     dynamic log_flush_interval_messages: i64 = i64::MAX, "log.flush.interval.messages", within(1, i64::MAX),
         "With ringlane.durable=false: sync a log after this many records, before acknowledging \
          more.";

@@ -43,6 +43,7 @@ pub mod proxies;
 #[doc(hidden)]
 pub mod schemas;
 mod security;
+mod shards_max;
 #[doc(hidden)]
 pub mod stored_names;
 pub(crate) mod table;
@@ -71,11 +72,12 @@ pub use schemas::SubjectStrategy;
 #[doc(hidden)]
 pub use security::security_setting;
 pub use security::{SECURITY_SETTINGS, SecuritySetting};
+#[doc(hidden)]
+pub use shards_max::shards_max_refusal;
 pub use table::Setting;
 pub use tiering::store_config;
 #[doc(hidden)]
 pub use topic::HIDDEN_TOPIC_KEYS;
 pub use topic::{TopicConfig, broker_synonym};
 pub use value::{Endpoint, Type};
-#[doc(hidden)]
 pub use write_once::{DriveSpeed, write_once_config};

@@ -7,7 +7,9 @@ use ringlane_batch::{Codec, Compression, TimestampType};
 
 use super::broker::BrokerConfig;
 use super::commit::CommitMode;
-use super::policy::{CleanupPolicy, CompressionType, ThrottledReplicas, gzip_level};
+use super::policy::{
+    CleanupPolicy, CompressionType, ThrottledReplicas, gzip_level, unlimited_or_at_least_one,
+};
 use super::schemas::{NO_CONTEXT, SubjectStrategy, context_name};
 use super::table::settings;
 use super::value::{any, within};
@@ -87,6 +89,10 @@ settings! {
         "When a record is committed. With isr, once every replica in sync has it. With quorum, once \
          min.insync.replicas replicas and a majority have it on disk, so that a slow one delays \
          nothing.";
+    dynamic shards_max: i64 = broker.topic_shards_max,
+        "ringlane.topic.shards.max", unlimited_or_at_least_one,
+        "The most shards of each broker that have replicas of a topic, or -1. It applies to new \
+         replicas, and to the others with `ringlane cluster rebalance --shards`.";
     dynamic preallocate: bool = false,
         "preallocate", any,
         "No effect: Ringlane does not create segment files at their full size.";

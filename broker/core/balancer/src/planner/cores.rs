@@ -1,8 +1,11 @@
 //! Evens out the cores of each broker, by write rate and by the numbers of replicas and leaders,
-//! and spreads the leaders of each topic over them.
+//! and spreads the leaders of each topic over them, or over those that it is limited to.
+
+mod limits;
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use ringlane_batch::TopicId;
 use ringlane_controller::{CoreIndex, PartitionId, Replica};
@@ -30,11 +33,17 @@ struct Owned {
     weight: Weight,
     is_movable: bool,
     role: Role,
+    /// Whether its topic may use each core, unless it may use all.
+    allowed: Option<Rc<[bool]>>,
 }
 
 impl Owned {
     fn core(&self) -> usize {
         self.planned.to.0.into()
+    }
+
+    fn may_use(&self, core: usize) -> bool {
+        self.allowed.as_ref().is_none_or(|allowed| allowed[core])
     }
 }
 
@@ -64,7 +73,8 @@ pub(super) fn plan(model: &Model, tolerance: f64) -> Vec<PlannedCoreMove> {
 }
 
 fn owned_by_node(model: &Model) -> Vec<Vec<Owned>> {
-    let mut by_node = vec![Vec::new(); model.nodes.len()];
+    let (mut by_node, limited) =
+        (vec![Vec::new(); model.nodes.len()], limits::allowed_cores(model));
     for item in &model.items {
         let leader = &model.nodes[item.replicas[0]];
         let leader_core = item.places.iter().find(|(place, _)| place.broker == leader.id);
@@ -81,7 +91,9 @@ fn owned_by_node(model: &Model) -> Vec<Vec<Owned>> {
                 };
                 let planned = PlannedCoreMove { id: item.id, from, to: from.core, rate: item.rate };
                 let weight = [1.0, leaders, cost * item.rate as f64];
-                by_node[node].push(Owned { planned, weight, is_movable, role });
+                let core_count = usize::from(model.nodes[node].core_count);
+                let allowed = limited.get(&(item.id.topic, core_count)).cloned();
+                by_node[node].push(Owned { planned, weight, is_movable, role, allowed });
             }
         }
     }
@@ -107,6 +119,7 @@ fn is_as_placed(owned: &[Owned], core_count: usize) -> bool {
     let fewest = count(|_| true).into_iter().min().unwrap_or(0);
     leaders.iter().enumerate().all(has_its_share)
         && !owned.iter().any(is_apart)
+        && owned.iter().all(|one| one.may_use(one.core()))
         && count(|role| role == Role::Follower(None)).iter().all(|own| *own <= fewest + 1)
         && !TopicLeaders::of(owned, core_count).has_excess()
 }
@@ -115,14 +128,16 @@ fn has_even_rates(owned: &[Owned], core_count: usize, tolerance: f64) -> bool {
     let rate = |one: &Owned| (one.core(), [0.0, 0.0, one.weight[2]]);
     let scale = Scale::new(&vec![Some([1.0; 3]); core_count], owned.iter().map(rate));
     let busy = owned.iter().filter(|one| one.is_movable && one.planned.rate > 0);
-    busy.map(rate).all(|(from, weight)| {
-        let to = scale.lightest(weight, (0..core_count).filter(|core| *core != from));
+    busy.map(|one| (one, rate(one))).all(|(one, (from, weight))| {
+        let others = (0..core_count).filter(|core| *core != from && one.may_use(*core));
+        let to = scale.lightest(weight, others);
         to.is_none_or(|to| scale.gap(weight, from, to) <= tolerance)
     })
 }
 
-/// No move takes a core above a topic's limit. So the moves that repair an excess are finite, and
-/// the others lower the imbalance: planning ends, and a second plan is empty.
+/// No move takes a core above a topic's limit, or goes to one that the topic may not use. So the
+/// moves that repair an excess are finite, and the others lower the imbalance: planning ends, and a
+/// second plan is empty.
 fn even_out(owned: &mut [Owned], core_count: usize, tolerance: f64) {
     let mut topics = TopicLeaders::of(owned, core_count);
     let placed = owned.iter().map(|one| (one.core(), one.weight));
@@ -136,9 +151,11 @@ fn even_out(owned: &mut [Owned], core_count: usize, tolerance: f64) {
         let topic = topics.by_topic.get_mut(&one.planned.id.topic);
         let topic = topic.filter(|_| one.role == Role::Leader);
         let has_room = |core: usize| topic.as_ref().is_none_or(|it| it.on_core[core] < it.limit);
-        let others = (0..core_count).filter(|core| *core != from && has_room(*core));
+        let others =
+            (0..core_count).filter(|core| *core != from && has_room(*core) && one.may_use(*core));
         let to = scale.lightest(weight, others)?;
-        let is_excess = topic.as_ref().is_some_and(|it| it.on_core[from] > it.limit);
+        let is_excess =
+            !one.may_use(from) || topic.as_ref().is_some_and(|it| it.on_core[from] > it.limit);
         (is_excess || scale.gap(weight, from, to) > threshold).then(|| {
             scale.shift(weight, from, to);
             if let Some(topic) = topic {
@@ -171,6 +188,7 @@ struct TopicLeaders {
 
 struct Spread {
     on_core: Vec<usize>,
+    usable_cores: usize,
     /// The most that one core may have: 1.25 times the mean, rounded up.
     limit: usize,
 }
@@ -179,11 +197,14 @@ impl TopicLeaders {
     fn of(owned: &[Owned], core_count: usize) -> Self {
         let mut by_topic = BTreeMap::new();
         for one in owned.iter().filter(|one| one.role == Role::Leader) {
-            let empty = || Spread { on_core: vec![0; core_count], limit: 0 };
+            let usable_cores = || (0..core_count).filter(|core| one.may_use(*core)).count();
+            let empty =
+                || Spread { on_core: vec![0; core_count], usable_cores: usable_cores(), limit: 0 };
             by_topic.entry(one.planned.id.topic).or_insert_with(empty).on_core[one.core()] += 1;
         }
         for topic in by_topic.values_mut() {
-            topic.limit = (5 * topic.on_core.iter().sum::<usize>()).div_ceil(4 * core_count);
+            topic.limit =
+                (5 * topic.on_core.iter().sum::<usize>()).div_ceil(4 * topic.usable_cores);
         }
         Self { core_count, by_topic }
     }

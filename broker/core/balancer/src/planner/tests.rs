@@ -28,7 +28,8 @@ fn cluster(racks: &str) -> Model {
         roomiest_share: 1.0,
         is_cordoned: false,
     });
-    Model { nodes: nodes.collect(), items: Vec::new(), disk_max_percent: 80, failures: [].into() }
+    let (failures, shards_max) = Default::default();
+    Model { nodes: nodes.collect(), items: Vec::new(), disk_max_percent: 80, failures, shards_max }
 }
 
 /// Adds a partition. Topics have twelve, and cores alternate.

@@ -163,3 +163,42 @@ fn followers_on_one_core_are_spread_although_the_leaders_are_even() {
         assert!(rebalance(&mut model) > 0, "{core_counts:?}");
     }
 }
+
+/// Returns the cores that a topic uses on a node.
+fn cores_of(model: &Model, topic: u8, node: usize) -> BTreeSet<u16> {
+    let items = model.items.iter().filter(|item| item.id.topic == TopicId([topic; 16]));
+    let places = items.flat_map(|item| &item.places).map(|place| place.0);
+    places.filter(|place| place.broker == model.nodes[node].id).map(|place| place.core.0).collect()
+}
+
+#[test]
+fn limited_topics_move_to_cores_of_their_own_and_spread_again_when_the_limit_rises() {
+    let mut model = placed(&[16; 3], &[(48, 3); 3]);
+    for (limit, expected) in [(4, 4), (5, 5), (99, 16)] {
+        model.shards_max = (1..=3).map(|topic| (TopicId([topic; 16]), limit)).collect();
+        assert!(rebalance(&mut model) > 0);
+        for node in 0..3 {
+            let cores = [1, 2, 3].map(|topic| cores_of(&model, topic, node));
+            assert!(cores.iter().all(|it| it.len() <= expected && it.len() > expected / 2));
+            let distinct = BTreeSet::from_iter(cores.iter().flatten()).len();
+            assert!(limit > 4 || distinct == 12, "{cores:?}");
+        }
+        assert_eq!(rebalance(&mut model), 0, "a second plan is empty");
+    }
+}
+
+#[test]
+fn no_plan_leaves_a_topic_above_its_limit() {
+    for seed in 0..SEEDS {
+        let mut random = Random(seed);
+        let mut model = any_placed(&mut random);
+        let limits = [1, 2, 5].map(|topic| (topic, 1 + random.below(6) as usize));
+        model.shards_max = limits.map(|(topic, limit)| (TopicId([topic; 16]), limit)).into();
+        rebalance(&mut model);
+        for (topic, limit) in limits {
+            let mut nodes = 0..model.nodes.len();
+            assert!(nodes.all(|node| cores_of(&model, topic, node).len() <= limit), "seed {seed}");
+        }
+        assert!((0..3).any(|_| rebalance(&mut model) == 0), "seed {seed}: the plans end");
+    }
+}

@@ -26,6 +26,8 @@ const PLAIN_HEADER: [u8; 7] = [0x04, 0x22, 0x4d, 0x18, 0x60, 0x40, 0x82];
 const PLAIN_BLOCK_BYTES: usize = 64 << 10;
 /// One byte of a block yields at most this many.
 const EXPANSION_MAX: usize = 255;
+/// Few blocks yield more. The output is zeroed first, so only those get room for the maximum.
+const EXPANSION_USUAL: usize = 16;
 
 const DAMAGED: &str = "damaged lz4 frame";
 
@@ -125,8 +127,16 @@ fn decompress_plain(
         let block = rest.get(..len).filter(|_| len <= PLAIN_BLOCK_BYTES).ok_or_else(damaged)?;
         blocks = &rest[len..];
         if word & STORED == 0 {
-            output.resize(start + PLAIN_BLOCK_BYTES.min(len * EXPANSION_MAX), 0);
-            let written = decode(block, &mut output[start..]);
+            let mut decode_into = |room: usize| {
+                output.truncate(start);
+                output.resize(start + room, 0);
+                decode(block, &mut output[start..])
+            };
+            // Less room only makes a decoder stricter.
+            let [usual, most] =
+                [EXPANSION_USUAL, EXPANSION_MAX].map(|it| PLAIN_BLOCK_BYTES.min(len * it));
+            let written =
+                decode_into(usual).or_else(|| (usual < most).then(|| decode_into(most))?);
             output.truncate(start + written.ok_or_else(damaged)?);
         } else {
             output.extend_from_slice(block);

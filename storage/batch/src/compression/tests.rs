@@ -225,3 +225,15 @@ fn the_high_lz4_compressor_writes_what_javas_consumer_reads() {
         assert_eq!(output[4..6], [0x60, 0x40], "level {level}");
     }
 }
+
+#[test]
+fn a_small_lz4_payload_gets_a_whole_block_of_memory_only_if_it_needs_that() {
+    let varied: Vec<u8> = (0..1000u32).flat_map(|it| (it / 8 * 7919).to_le_bytes()).collect();
+    for (input, bytes_max) in [(&varied[..1000], 8 << 10), (&[7; 60_000][..], 128 << 10)] {
+        let (mut compressed, mut decompressor) = (Vec::new(), Decompressor::new());
+        lz4::compress(input, None, &mut compressed);
+        let output = decompressor.decompress_portable(Codec::Lz4, &compressed, 1 << 20);
+        assert_eq!(output.unwrap(), input);
+        assert!(decompressor.output.capacity() <= bytes_max);
+    }
+}

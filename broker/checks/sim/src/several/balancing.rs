@@ -1,5 +1,5 @@
-//! An operator who rebalances, decommissions, begins and ends maintenance, and moves replicas
-//! between cores, without waiting for any of it.
+//! An operator who rebalances, decommissions, begins and ends maintenance, limits the shards of
+//! topics and moves replicas between cores, without waiting for any of it.
 
 pub(super) mod draining;
 
@@ -20,6 +20,7 @@ use crate::faults::Fault;
 use crate::workload::{Work, pause, retry_after};
 
 const CONTINUOUS: &str = "ringlane.balance.continuous";
+const SHARDS_MAX: &str = "ringlane.topic.shards.max";
 /// Keeps one run short.
 const OPERATIONS_MAX: u32 = 40;
 
@@ -74,6 +75,7 @@ async fn operate(work: Work, mut client: Client, mut rng: Rng) {
             // The change is impossible, or this broker has not caught up with a new cluster.
             Err(Failure::Code(
                 ErrorCode::INVALID_REQUEST
+                | ErrorCode::INVALID_CONFIG
                 | ErrorCode::UNSUPPORTED_VERSION
                 | ErrorCode::BROKER_ID_NOT_REGISTERED,
             )) => {}
@@ -95,6 +97,7 @@ async fn operate_once(client: &mut Client, rng: &mut Rng, has_begun: bool) -> Re
         (1 | 2, _) => Change::Decommission(broker.id),
         (5, _) => Change::CancelRebalance,
         (3 | 4, _) => Change::Rebalance,
+        (6, _) => return set(client, SHARDS_MAX, ["1", "-1"][rng.below(2) as usize]).await,
         _ => return shuffle_cores(client, rng, broker.id, broker.core_replicas.len()).await,
     };
     tracing::info!(?change, "balancing");

@@ -159,6 +159,29 @@ fn the_hot_partitions_of_one_core_are_separated() {
 }
 
 #[test]
+fn a_rebalance_applies_a_new_limit_of_shards() {
+    let mut brokers = started(3, &[]);
+    brokers.client(async |mut it| it.create_topic(&TopicSpec::durable(TOPIC, 6)).await).unwrap();
+    put(&mut brokers, "one");
+    let used_cores = brokers.client(async |mut client| {
+        let limit = "ringlane.topic.shards.max";
+        crate::several::balancing::set(&mut client, limit, "1").await.unwrap();
+        call(&mut client, &Change::RebalanceCores).await.unwrap();
+        loop {
+            let status = call(&mut client, &Describe::default()).await.unwrap();
+            if !status.rebalancing {
+                let cores = status.brokers.into_iter().map(|it| it.core_replicas);
+                break Vec::from_iter(cores.map(|it| it.iter().filter(|n| **n > 0).count()));
+            }
+            client.back_off().await;
+        }
+    });
+    assert_eq!(used_cores, [1; 3]);
+    put(&mut brokers, "two");
+    assert_eq!(all(&mut brokers), ["one", "two"]);
+}
+
+#[test]
 fn leaders_and_followers_change_cores_and_stay_in_sync() {
     let mut brokers = started(3, &[]);
     create(&mut brokers, 3);

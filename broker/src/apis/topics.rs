@@ -10,7 +10,7 @@ use ringlane_wire::{ErrorCode, Uuid};
 
 use super::Request;
 use crate::coordinator::internal_topic;
-use crate::partition::{Partition, PartitionKey};
+use crate::partition::{Partition, PartitionHandle, PartitionKey};
 use crate::security::{Operation, Resource};
 use crate::shard::Shard;
 
@@ -120,7 +120,16 @@ pub(super) fn led(
     key: PartitionKey,
     epoch: i32,
 ) -> Result<Rc<Partition>, ErrorCode> {
-    let partition = held(shard, key, epoch)?;
+    led_by(shard, &mut key.into(), epoch)
+}
+
+/// Like [`led`], and renews `handle`.
+pub(super) fn led_by(
+    shard: &Shard,
+    handle: &mut PartitionHandle,
+    epoch: i32,
+) -> Result<Rc<Partition>, ErrorCode> {
+    let partition = held_by(shard, handle, epoch)?;
     match partition.leads() {
         true => Ok(partition),
         false => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
@@ -133,7 +142,17 @@ pub(super) fn held(
     key: PartitionKey,
     epoch: i32,
 ) -> Result<Rc<Partition>, ErrorCode> {
-    let Some(partition) = shard.partitions.find(key) else {
+    held_by(shard, &mut key.into(), epoch)
+}
+
+/// Like [`held`], and renews `handle`.
+pub(super) fn held_by(
+    shard: &Shard,
+    handle: &mut PartitionHandle,
+    epoch: i32,
+) -> Result<Rc<Partition>, ErrorCode> {
+    let key = handle.key;
+    let Some(partition) = shard.partitions.find_by(handle) else {
         return Err(match shard.partitions.is_offline(key) {
             true => ErrorCode::KAFKA_STORAGE_ERROR,
             false => ErrorCode::NOT_LEADER_OR_FOLLOWER,

@@ -4,8 +4,11 @@ use ringlane_batch::PartitionIndex;
 use ringlane_controller::Topic;
 
 use super::Request;
-use crate::load::{ANY_PARTITION, ClientKey, Traffic};
+use crate::load::{ANY_PARTITION, ClientKey, PartitionSlot, Traffic};
 use crate::partition::PartitionKey;
+
+/// A partition, and where it was counted last.
+type Counter<'a> = (PartitionKey, &'a mut Option<PartitionSlot>);
 
 pub(super) fn count_for_client(request: &Request, count: impl FnOnce(&mut Traffic)) {
     // A later request of the connection may have brought another login or client id.
@@ -24,7 +27,7 @@ pub(super) fn count_for_client(request: &Request, count: impl FnOnce(&mut Traffi
 
 /// Counts an acknowledged batch.
 pub(super) fn count_produced(request: &Request, key: PartitionKey, bytes: u64, records: u64) {
-    count_records(request, key, |traffic| {
+    count_records(request, (key, &mut None), |traffic| {
         traffic.produced_bytes += bytes;
         traffic.produced_records += records;
         traffic.produced_batches += 1;
@@ -32,17 +35,22 @@ pub(super) fn count_produced(request: &Request, key: PartitionKey, bytes: u64, r
 }
 
 /// Counts one partition's records in a response.
-pub(super) fn count_fetched(request: &Request, key: PartitionKey, bytes: usize, is_cold: bool) {
-    count_records(request, key, |traffic| {
+pub(super) fn count_fetched(
+    request: &Request,
+    partition: Counter<'_>,
+    bytes: usize,
+    is_cold: bool,
+) {
+    count_records(request, partition, |traffic| {
         traffic.fetched_bytes += bytes as u64;
         traffic.cold_bytes += if is_cold { bytes as u64 } else { 0 };
     });
 }
 
-fn count_records(request: &Request, key: PartitionKey, count: impl Fn(&mut Traffic)) {
+fn count_records(request: &Request, (key, slot): Counter<'_>, count: impl Fn(&mut Traffic)) {
     count_for_client(request, &count);
     let mut recent = request.shard.load.recent.borrow_mut();
-    let partition = recent.partition(key);
+    let partition = recent.partition_at(slot, key);
     partition.requests += 1;
     count(partition);
 }

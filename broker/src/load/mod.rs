@@ -19,7 +19,7 @@ use ringlane_sorted::SortedMap;
 
 use crate::partition::PartitionKey;
 
-pub(crate) use recent::{ClientSlot, Counted, Recent};
+pub(crate) use recent::{ClientSlot, Counted, PartitionSlot, Recent};
 pub(crate) use totals::Totals;
 pub(crate) use window::{ClosedWindow, ShardCounters, Watch};
 
@@ -90,11 +90,11 @@ fn entry<K: Ord, V: Default>(
 }
 
 /// Like [`entry`]. Beyond `keys_max` it has room for a quarter as many whole topics.
-fn partition_entry(
-    table: &mut SortedMap<Option<PartitionKey>, Traffic>,
+fn partition_entry<V: Default>(
+    table: &mut SortedMap<Option<PartitionKey>, V>,
     key: Option<PartitionKey>,
     keys_max: usize,
-) -> &mut Traffic {
+) -> &mut V {
     if table.len() < keys_max || table.contains_key(&key) {
         return table.entry(key).or_default();
     }

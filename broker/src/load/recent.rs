@@ -17,10 +17,19 @@ pub(crate) struct ClientSlot {
     index: usize,
 }
 
+/// The same for a partition, which a fetch plan keeps.
+#[derive(Clone, Copy)]
+pub(crate) struct PartitionSlot {
+    collection: u64,
+    index: usize,
+}
+
 #[derive(Default)]
 pub(crate) struct Recent {
     collection: u64,
-    counted: Counted,
+    partitions: Vec<Traffic>,
+    partition_slots: SortedMap<Option<PartitionKey>, Option<usize>>,
+    clients: Vec<(Option<ClientKey>, ClientTraffic)>,
     slots: SortedMap<Option<ClientKey>, Option<usize>>,
 }
 
@@ -33,7 +42,25 @@ pub(crate) struct Counted {
 
 impl Recent {
     pub(crate) fn partition(&mut self, key: PartitionKey) -> &mut Traffic {
-        partition_entry(&mut self.counted.partitions, Some(key), PARTITIONS_MAX)
+        self.partition_at(&mut None, key)
+    }
+
+    /// Like [`Self::partition`]. `slot` belongs to `key`, and is valid afterwards.
+    pub(crate) fn partition_at(
+        &mut self,
+        slot: &mut Option<PartitionSlot>,
+        key: PartitionKey,
+    ) -> &mut Traffic {
+        let index = match *slot {
+            Some(slot) if slot.collection == self.collection => slot.index,
+            _ => *partition_entry(&mut self.partition_slots, Some(key), PARTITIONS_MAX)
+                .get_or_insert_with(|| {
+                    self.partitions.push(Traffic::default());
+                    self.partitions.len() - 1
+                }),
+        };
+        *slot = Some(PartitionSlot { collection: self.collection, index });
+        &mut self.partitions[index]
     }
 
     /// Returns a client's counts. `identify` is called unless `slot` is valid, which it is then.
@@ -47,12 +74,12 @@ impl Recent {
             _ => self.find(identify()),
         };
         *slot = Some(ClientSlot { collection: self.collection, index });
-        &mut self.counted.clients[index].1.traffic
+        &mut self.clients[index].1.traffic
     }
 
     #[cold]
     fn find(&mut self, (key, host): (ClientKey, IpAddr)) -> usize {
-        let clients = &mut self.counted.clients;
+        let clients = &mut self.clients;
         let has_room = self.slots.len() < CLIENTS_MAX;
         *entry(&mut self.slots, Some(key.clone()), CLIENTS_MAX).get_or_insert_with(|| {
             let counts = ClientTraffic { host: has_room.then_some(host), ..Default::default() };
@@ -65,6 +92,10 @@ impl Recent {
     pub(crate) fn take(&mut self) -> Counted {
         self.collection += 1;
         self.slots.clear();
-        std::mem::take(&mut self.counted)
+        let (counts, clients) =
+            (std::mem::take(&mut self.partitions), std::mem::take(&mut self.clients));
+        let slots = std::mem::take(&mut self.partition_slots).into_iter();
+        let partitions = slots.filter_map(|(key, index)| Some((key, counts[index?]))).collect();
+        Counted { partitions, clients }
     }
 }

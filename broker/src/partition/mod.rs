@@ -35,6 +35,7 @@ use crate::group::Producer;
 
 mod append_gate;
 mod full_disks;
+mod handle;
 mod handoff;
 mod readers;
 mod reading;
@@ -45,6 +46,7 @@ mod waiting;
 
 pub(crate) use append_gate::AppendGate;
 pub(crate) use full_disks::FullDisks;
+pub(crate) use handle::PartitionHandle;
 pub(crate) use handoff::{Handoff, Handoffs};
 use readers::Readers;
 pub(crate) use readers::Watch;

@@ -6,12 +6,12 @@
 
 use std::cell::{Cell, RefCell};
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize};
 use std::sync::{Arc, Weak};
 
 use ringlane_reactor::ReadyList;
 
-use super::{Handoff, Handoffs, Partition, ReadPoint};
+use super::{Handoff, Handoffs, Partition, PartitionHandle, PartitionKey, ReadPoint};
 
 /// One partition of a fetch plan. The partition stops reporting when the last clone is dropped.
 #[derive(Clone)]
@@ -27,6 +27,8 @@ struct Shared {
     is_listed: AtomicBool,
     /// Where the partition last had this watch among its readers.
     position: AtomicUsize,
+    /// See [`PartitionHandle::slot`].
+    partition_slot: AtomicU32,
 }
 
 impl Watch {
@@ -39,6 +41,7 @@ impl Watch {
             changes: 0.into(),
             is_listed: false.into(),
             position: 0.into(),
+            partition_slot: PartitionHandle::NO_SLOT.into(),
         }))
     }
 
@@ -46,6 +49,18 @@ impl Watch {
     /// [`Watch::rearm`], such a handoff counts as a read.
     pub(crate) fn is_current(&self, handoff: &Handoff) -> bool {
         Arc::ptr_eq(&self.0, &handoff.watch.0) && self.0.changes.load(SeqCst) == handoff.change
+    }
+
+    /// Calls `find` with the handle that it keeps for the partition, on the partition's shard.
+    pub(crate) fn with_handle<T>(
+        &self,
+        key: PartitionKey,
+        find: impl FnOnce(&mut PartitionHandle) -> T,
+    ) -> T {
+        let mut handle = PartitionHandle { key, slot: self.0.partition_slot.load(Relaxed) };
+        let found = find(&mut handle);
+        self.0.partition_slot.store(handle.slot, Relaxed);
+        found
     }
 
     /// Notes that its slot was taken from the list. The partition must be read after this call.

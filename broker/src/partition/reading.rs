@@ -12,8 +12,9 @@ use ringlane_batch::{BatchView, HighWatermark, LeaderEpoch, Offset, ProducerId, 
 use ringlane_reactor::FileRange;
 use ringlane_remote::{ConsumerId, Head, ReadRequest};
 use ringlane_storage::{AbortedTransaction, ProducerEntry, ReadError, TimestampedOffset};
+use ringlane_wire::writer::SHARED_BYTES_MIN;
 
-use super::{Partition, PartitionKey, Watch};
+use super::{Partition, Watch};
 
 /// Bounds the cached bytes that count as cold after a cold consumer has left.
 const READ_AHEAD_BYTES_MAX: u64 = 32 << 20;
@@ -49,6 +50,12 @@ impl Batches {
             Self::File(_) => 0,
         }
     }
+
+    /// Returns the bytes of the slices that a response copies, because they are small.
+    pub(crate) fn copied_bytes(&self) -> usize {
+        let Self::Memory(slices) = self else { return 0 };
+        slices.iter().map(Bytes::len).filter(|len| *len < SHARED_BYTES_MIN).sum()
+    }
 }
 
 /// What one partition may answer.
@@ -74,7 +81,6 @@ pub(crate) struct Read {
 /// The state of a partition at a read. A waiting fetch uses it to decide when to read again.
 #[derive(Clone, Copy)]
 pub(crate) struct ReadPoint {
-    pub(crate) key: PartitionKey,
     pub(crate) offset: Offset,
     leader_epoch: LeaderEpoch,
     pub(crate) read_committed: bool,
@@ -95,7 +101,6 @@ impl ReadPoint {
     pub(crate) fn new(partition: &Partition, offset: Offset, read_committed: bool) -> Self {
         let (log, high_watermark) = (&partition.log, partition.high_watermark());
         Self {
-            key: partition.key,
             offset,
             leader_epoch: partition.leader_epoch(),
             read_committed,

@@ -24,7 +24,7 @@ use crate::partition::Partition;
 use crate::peers::{self, Link, Purpose, connect, endpoint};
 use crate::shard::Shard;
 use crate::shard::replication::Header;
-use crate::shard::replication::followings::{Following, Source};
+use crate::shard::replication::followings::{Following, Source, Subscription};
 use receipts::Receipts;
 
 /// The first and the longest wait before a follower connects again.
@@ -195,10 +195,10 @@ impl Follower {
         }
     }
 
-    /// Returns the partition, while it follows in the header's epoch.
-    fn partition(&self, header: Header) -> Option<Rc<Partition>> {
-        let partition = self.shard.partitions.find(header.key)?;
-        follows(&partition, header).then_some(partition)
+    /// Returns the partition, while it follows in the subscription's epoch.
+    fn partition(&self, current: &mut Subscription) -> Option<Rc<Partition>> {
+        let partition = self.shard.partitions.find_by(&mut current.partition)?;
+        follows(&partition, current.header).then_some(partition)
     }
 
     fn is_in_sync(&self, partition: &Partition) -> bool {

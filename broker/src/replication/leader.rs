@@ -18,7 +18,7 @@ use tracing::warn;
 use super::errors::Cause;
 use super::message::{FollowerMessage, Introduction, V6, take_receipt};
 use super::restarted_leader;
-use crate::partition::{Observer, Partition, PartitionKey};
+use crate::partition::{Observer, Partition, PartitionHandle, PartitionKey};
 use crate::peers::{self, Link};
 use crate::shard::Shard;
 use crate::shard::replication::Header;
@@ -77,13 +77,16 @@ async fn serve_here(shard: &Rc<Shard>, link: &Link) {
 }
 
 async fn receive(shard: &Shard, stream: u64, link: &Link, flow: &Flow) {
+    let Some(feed) = shard.replication.feeds.find(stream) else { return };
     while let Ok(mut frame) = link.next().await {
         if link.version() >= V6 {
             let Some(received) = take_receipt(&mut frame) else { return };
             flow.acknowledge(received);
         }
         let Some(messages) = FollowerMessage::decode_all(frame, link.version()) else { return };
-        let Some(feed) = shard.replication.feeds.find(stream) else { return };
+        if feed.is_closed.get() {
+            return;
+        }
         messages.iter().for_each(|(header, message)| feed.handle(shard, *header, message));
         shard.reactor.yield_if_due().await;
     }
@@ -92,16 +95,18 @@ async fn receive(shard: &Shard, stream: u64, link: &Link, flow: &Flow) {
 /// What the follower sends.
 impl Feed {
     fn handle(&self, shard: &Shard, header: Header, message: &FollowerMessage) {
+        let current = self.current(header);
+        let handle = current.map_or_else(|| shard.partitions.handle(header.key), |it| it.partition);
         match message {
             FollowerMessage::Subscribe(log) => {
-                let accepted = self.subscribe(shard, header, log);
+                let accepted = self.subscribe(shard, header, handle, log);
                 let accepted = accepted.inspect_err(|cause| cause.emit_for(header.key));
-                self.insert(header, accepted.map_or(State::Rejected, State::Accepted));
+                self.insert(header, handle, accepted.map_or(State::Rejected, State::Accepted));
             }
-            FollowerMessage::Leave => self.leave(shard, header),
-            _ if !self.is_current(header) => {}
-            FollowerMessage::Start(next) => self.start(shard, header, *next),
-            FollowerMessage::Ack(ack) => self.acknowledge(shard, header, *ack),
+            FollowerMessage::Leave => self.leave(shard, header, handle),
+            _ if current.is_none() => {}
+            FollowerMessage::Start(next) => self.start(shard, header, handle, *next),
+            FollowerMessage::Ack(ack) => self.acknowledge(shard, header, handle, *ack),
             FollowerMessage::Consumers(any) => {
                 self.change(header, |current| {
                     current.has_consumers = *any;
@@ -125,9 +130,10 @@ impl Feed {
         &self,
         shard: &Shard,
         header: Header,
+        handle: PartitionHandle,
         log: &LogSummary,
     ) -> Result<Option<Offset>, Cause> {
-        let partition = self.led(shard, header)?;
+        let partition = self.led(shard, header, handle)?;
         if restarted_leader::protects(shard, &partition, self.follower, log) {
             return Err(Cause::LeaderLostRecords);
         }
@@ -155,30 +161,30 @@ impl Feed {
         Ok(truncate_to)
     }
 
-    fn start(&self, shard: &Shard, header: Header, next: Offset) {
+    fn start(&self, shard: &Shard, header: Header, handle: PartitionHandle, next: Offset) {
         let state = self.subscriptions.borrow().get(&header.key).map(|current| current.state);
         if matches!(state, Some(State::Aligning(limit)) if next <= limit) {
-            return self.insert(header, State::Sending { next, sent: None });
+            return self.insert(header, handle, State::Sending { next, sent: None });
         }
         // A follower of version 1 cannot truncate below its log start, and would skip records.
         let (topic_id, partition, broker) = (header.key.0, header.key.1.0, self.follower.broker.0);
         warn!(%topic_id, partition, broker, "a follower cannot empty its log: upgrade its broker");
         self.unsubscribe(shard, header.key);
-        self.insert(header, State::Rejected);
+        self.insert(header, handle, State::Rejected);
     }
 
-    fn leave(&self, shard: &Shard, header: Header) {
+    fn leave(&self, shard: &Shard, header: Header, handle: PartitionHandle) {
         // The rejection makes the follower repeat itself until this broker knows that it leads.
-        let Ok(partition) = self.led(shard, header) else {
-            return self.insert(header, State::Rejected);
+        let Ok(partition) = self.led(shard, header, handle) else {
+            return self.insert(header, handle, State::Rejected);
         };
         self.subscriptions.borrow_mut().remove(&header.key);
         partition.follower_failed(self.follower.broker);
         shard.replication.isr_checks.request(header.key);
     }
 
-    fn acknowledge(&self, shard: &Shard, header: Header, ack: Ack) {
-        let Ok(partition) = self.led(shard, header) else { return };
+    fn acknowledge(&self, shard: &Shard, header: Header, handle: PartitionHandle, ack: Ack) {
+        let Ok(partition) = self.led(shard, header, handle) else { return };
         if partition.follower_acknowledged(self.follower, ack, shard.reactor.now()) {
             shard.replication.isr_checks.request(header.key);
         }
@@ -192,9 +198,14 @@ impl Feed {
 
     /// Returns the partition if this shard leads it in that epoch, and the follower's process is
     /// the registered one.
-    fn led(&self, shard: &Shard, header: Header) -> Result<Rc<Partition>, Cause> {
+    fn led(
+        &self,
+        shard: &Shard,
+        header: Header,
+        mut handle: PartitionHandle,
+    ) -> Result<Rc<Partition>, Cause> {
         let registered = shard.image.borrow().broker(self.follower.broker).map(|b| b.epoch);
-        let partition = shard.partitions.find(header.key).ok_or(Cause::NotLeader)?;
+        let partition = shard.partitions.find_by(&mut handle).ok_or(Cause::NotLeader)?;
         let leads = partition.leads() && partition.leader_epoch() == header.leader_epoch;
         if !leads || partition.is_stopping() {
             return Err(Cause::NotLeader);

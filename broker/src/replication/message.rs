@@ -6,6 +6,7 @@ use ringlane_batch::{LeaderEpoch, Offset, PartitionIndex, ProducerId, TopicId};
 use ringlane_controller::BrokerId;
 use ringlane_isr::{Ack, LogSummary};
 use ringlane_storage::ProducerAges;
+use ringlane_wire::writer::SHARED_BYTES_MIN;
 
 use crate::shard::replication::Header;
 
@@ -329,6 +330,9 @@ impl LeaderFrame {
 
     fn put_batches(&mut self, header: Header, position: Position, batches: Vec<Bytes>) {
         let len: usize = batches.iter().map(Bytes::len).sum();
+        // A copy of so little costs less than two more parts.
+        let is_copied = len < SHARED_BYTES_MIN;
+        self.open.reserve(2 * MESSAGE_BYTES + if is_copied { len } else { 0 });
         put_header(header, 1, &mut self.open);
         self.open.put_i64(position.high_watermark.0);
         self.open.put_i64(position.log_start.0);
@@ -337,7 +341,9 @@ impl LeaderFrame {
             self.open.put_i64(position.compacted_end.0);
         }
         self.open.put_u32(len as u32);
-        if len > 0 {
+        if is_copied {
+            batches.iter().for_each(|batch| self.open.put_slice(batch));
+        } else {
             self.parts_len += self.open.len() + len;
             self.parts.push(self.open.split().freeze());
             self.parts.extend(batches);

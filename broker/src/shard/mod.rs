@@ -64,7 +64,7 @@ use transport::Transport;
 pub(crate) use append_order::Turn;
 pub(crate) use clients::connections::{ConnectionPermit, NODE_CLIENT_ID};
 pub(crate) use clients::fetch_sessions::{
-    AskedPartition, Basis, DetachedSession, FetchKind, Plan, SessionUse,
+    AskedPartition, Basis, DetachedSession, FetchKind, Plan, Route, SessionUse,
 };
 pub(crate) use clients::quotas::home_of;
 pub(crate) use clients::refused_producers::RefusedBatch;

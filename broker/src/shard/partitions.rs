@@ -8,14 +8,17 @@ use ringlane_batch::{PartitionIndex, TopicId};
 use ringlane_reactor::Device;
 use ringlane_sorted::{SortedMap, SortedSet};
 use ringlane_storage::LogManager;
+use slab::Slab;
 
 use super::log_dirs::Place;
-use crate::partition::{Partition, PartitionKey};
+use crate::partition::{Partition, PartitionHandle, PartitionKey};
 
 /// The partitions of one shard.
 #[derive(Default)]
 pub(crate) struct Partitions {
-    by_key: RefCell<SortedMap<PartitionKey, Rc<Partition>>>,
+    open: RefCell<Slab<Rc<Partition>>>,
+    /// Their slots in `open`.
+    by_key: RefCell<SortedMap<PartitionKey, u32>>,
     /// Those that the shard owns and cannot serve.
     offline: RefCell<SortedMap<PartitionKey, Offline>>,
     /// What the logs of the shard share in each directory that was online at the start, by its
@@ -177,12 +180,30 @@ impl Partitions {
 
     /// Returns the partition, when this shard owns it.
     pub(crate) fn find(&self, key: PartitionKey) -> Option<Rc<Partition>> {
-        self.by_key.borrow().get(&key).cloned()
+        self.by_key.borrow().get(&key).map(|slot| self.at(*slot))
+    }
+
+    /// Like [`Self::find`]. It searches only if `handle` is outdated, and then renews it.
+    pub(crate) fn find_by(&self, handle: &mut PartitionHandle) -> Option<Rc<Partition>> {
+        let open = self.open.borrow();
+        if open.get(handle.slot as usize).is_none_or(|partition| partition.key != handle.key) {
+            handle.slot = *self.by_key.borrow().get(&handle.key)?;
+        }
+        Some(open[handle.slot as usize].clone())
+    }
+
+    /// Returns a handle that is current, if this shard owns the partition.
+    pub(crate) fn handle(&self, key: PartitionKey) -> PartitionHandle {
+        self.by_key.borrow().get(&key).map_or(key.into(), |&slot| PartitionHandle { key, slot })
+    }
+
+    fn at(&self, slot: u32) -> Rc<Partition> {
+        self.open.borrow()[slot as usize].clone()
     }
 
     /// Returns all of them, in order of topic id and index.
     pub(crate) fn all(&self) -> Vec<Rc<Partition>> {
-        self.by_key.borrow().values().cloned().collect()
+        self.by_key.borrow().values().map(|slot| self.at(*slot)).collect()
     }
 
     /// Returns how many are open.
@@ -192,7 +213,7 @@ impl Partitions {
 
     /// Returns the open ones of a topic, in order of index.
     pub(crate) fn of_topic(&self, topic: TopicId) -> Vec<Rc<Partition>> {
-        self.by_key.borrow().range(keys_of(topic)).map(|(_, it)| it.clone()).collect()
+        self.by_key.borrow().range(keys_of(topic)).map(|(_, slot)| self.at(*slot)).collect()
     }
 
     /// Returns the indexes of the offline ones of a topic.
@@ -215,13 +236,18 @@ impl Partitions {
         // A hang may have ended while it was between cores. One that lasts interrupts it again.
         partition.log.set_interrupted(false);
         let before = self.offline.borrow_mut().remove(&partition.key);
-        self.by_key.borrow_mut().insert(partition.key, partition);
+        let key = partition.key;
+        let slot = self.open.borrow_mut().insert(partition) as u32;
+        let replaced = self.by_key.borrow_mut().insert(key, slot);
+        drop(replaced.map(|slot| self.open.borrow_mut().remove(slot as usize)));
         before.is_some_and(|offline| offline.retry == Retry::WithSpace)
     }
 
     /// Takes out a partition, if it is open.
     pub(crate) fn remove_one(&self, key: PartitionKey) -> Option<Rc<Partition>> {
-        self.by_key.borrow_mut().remove(&key).inspect(|_| self.note_changed(key))
+        let slot = self.by_key.borrow_mut().remove(&key)?;
+        self.note_changed(key);
+        Some(self.open.borrow_mut().remove(slot as usize))
     }
 
     /// Takes out the partitions that are gone.

@@ -13,6 +13,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use ringlane_reactor::{Instant, Part, Reactor, Stream as Socket};
 use ringlane_wire::frame::{FrameAssembler, FrameError};
+use smallvec::SmallVec;
 
 use crate::diagnosis::explain;
 use crate::error::Error;
@@ -199,18 +200,7 @@ impl Stream {
     /// As send(2). The stream is unusable then.
     pub async fn write_all(&self, parts: Vec<Bytes>) -> io::Result<()> {
         let Some(tls) = &self.tls else { return self.socket.write_all(parts).await };
-        let mut remaining: usize = parts.iter().map(Bytes::len).sum();
-        let mut slices: Vec<_> = parts.iter().map(|part| IoSlice::new(part)).collect();
-        let mut slices = &mut slices[..];
-        tls.is_writing.set(true);
-        while remaining > 0 {
-            let len = remaining.min(SEND_BYTES);
-            let records = tls.encrypt(&mut slices, len)?;
-            self.socket.write_all(vec![records.into()]).await?;
-            remaining -= len;
-        }
-        tls.is_writing.set(false);
-        Ok(())
+        tls.write(&self.socket, parts.iter().map(|part| IoSlice::new(part)).collect()).await
     }
 
     /// Like [`Stream::write_all`]. A plain stream sends ranges of files without copying them.
@@ -218,14 +208,12 @@ impl Stream {
     /// # Errors
     /// As [`Stream::write_all`]; `InvalidInput` for a range of a file on a TLS stream.
     pub async fn write_parts(&self, parts: Vec<Part>) -> io::Result<()> {
-        if self.tls.is_none() {
-            return self.socket.write_parts(parts).await;
-        }
-        let in_memory = parts.into_iter().map(|part| match part {
-            Part::Bytes(bytes) => Ok(bytes),
+        let Some(tls) = &self.tls else { return self.socket.write_parts(parts).await };
+        let in_memory = parts.iter().map(|part| match part {
+            Part::Bytes(bytes) => Ok(IoSlice::new(bytes)),
             Part::File(_) => Err(io::ErrorKind::InvalidInput),
         });
-        self.write_all(in_memory.collect::<Result<_, _>>()?).await
+        tls.write(&self.socket, in_memory.collect::<Result<_, _>>()?).await
     }
 
     /// Makes the kernel fail the connection once the peer's host has been silent for `timeout`.
@@ -270,6 +258,24 @@ impl Stream {
 }
 
 impl Tls {
+    async fn write(
+        &self,
+        socket: &Socket,
+        mut slices: SmallVec<[IoSlice<'_>; 4]>,
+    ) -> io::Result<()> {
+        let mut remaining: usize = slices.iter().map(|slice| slice.len()).sum();
+        let mut slices = &mut slices[..];
+        self.is_writing.set(true);
+        while remaining > 0 {
+            let len = remaining.min(SEND_BYTES);
+            let records = self.encrypt(&mut slices, len)?;
+            socket.write_all(vec![records.into()]).await?;
+            remaining -= len;
+        }
+        self.is_writing.set(false);
+        Ok(())
+    }
+
     /// Receives records into a buffer of their own. Returns the length of their plaintext, or
     /// `None` if the next bytes are in a chunk.
     async fn read_records(

@@ -305,9 +305,23 @@ impl FetchResponseWriter {
         correlation_id: i32,
         throttle_time_ms: i32,
         session_id: i32,
-        (topic_count, partition_count): (usize, usize),
+        counts: (usize, usize),
     ) -> Self {
-        let capacity = 256 + (topic_count + partition_count) * IDLE_PARTITION_BYTES_MAX;
+        Self::with_room(version, correlation_id, throttle_time_ms, session_id, counts, 0)
+    }
+
+    /// Like [`Self::new`], for a response that copies `record_bytes`.
+    #[must_use]
+    pub fn with_room(
+        version: i16,
+        correlation_id: i32,
+        throttle_time_ms: i32,
+        session_id: i32,
+        (topic_count, partition_count): (usize, usize),
+        record_bytes: usize,
+    ) -> Self {
+        let capacity =
+            256 + (topic_count + partition_count) * IDLE_PARTITION_BYTES_MAX + record_bytes;
         let buffer = BytesMut::with_capacity(capacity);
         let mut frame = Frame::new(buffer, ApiKey::Fetch, version, correlation_id);
         frame.write(&throttle_time_ms);

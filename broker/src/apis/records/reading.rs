@@ -147,8 +147,9 @@ pub(super) async fn read_partitions(
             at_least_one: options.may_exceed && read_bytes == 0,
             span_bytes_min: options.zero_copy_bytes_min,
         };
-        let find = if options.from_any_replica { topics::held } else { topics::led };
-        let result = match find(shard, wanted.key, wanted.current_leader_epoch) {
+        let find = if options.from_any_replica { topics::held_by } else { topics::led_by };
+        let epoch = wanted.current_leader_epoch;
+        let result = match wanted.watch.with_handle(wanted.key, |it| find(shard, it, epoch)) {
             Ok(partition) => match read_now(&partition, wanted, options, allowed) {
                 Ok(result) => result,
                 // Boxed, so that a read of the tail does not carry its state.

@@ -37,7 +37,7 @@ pub(super) fn fetched(request: &Request, lock_ms: i32, partitions: Fetched) -> A
         } else if !result.batches.is_empty() {
             traffic::count_fetched(
                 request,
-                key,
+                (key, &mut None),
                 result.batches.iter().map(Bytes::len).sum(),
                 false,
             );

@@ -28,8 +28,8 @@ impl Follower {
         version: u16,
         frame_bytes: usize,
     ) {
-        let Some(current) = self.following.current(header) else { return };
-        let Some(partition) = self.partition(header) else { return };
+        let Some(mut current) = self.following.current(header) else { return };
+        let Some(partition) = self.partition(&mut current) else { return };
         match (message, current.state) {
             (LeaderMessage::Align(align), State::Subscribed) => {
                 self.following.change(header, |current| current.state = State::Aligning);

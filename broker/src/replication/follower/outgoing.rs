@@ -15,7 +15,7 @@ impl Follower {
     pub(super) fn advance(&self, key: PartitionKey, frame: &mut FollowerFrame) {
         let Some(mut current) = self.following.find(key) else { return };
         let header = current.header;
-        let Some(partition) = self.partition(header) else { return };
+        let Some(partition) = self.partition(&mut current) else { return };
         if current.state == State::New {
             partition.observe(Rc::downgrade(&self.following.ready) as _);
         }

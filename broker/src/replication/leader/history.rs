@@ -73,11 +73,11 @@ impl History {
                 continue;
             };
             let current = feed.subscriptions.borrow().get(&key).copied();
-            match current.filter(|it| !it.is_paused).map(|it| (it.header, it.state)) {
-                Some((header, State::Sending { next, .. })) => {
-                    let read = feed.read(shard, header, next, flow.size()).await;
+            match current.filter(|it| !it.is_paused).map(|it| (it, it.state)) {
+                Some((current, State::Sending { next, .. })) => {
+                    let read = feed.read(shard, &current, next, flow.size()).await;
                     self.fetched_bytes.update(|bytes| bytes + read.as_ref().map_or(0, Read::len));
-                    self.fetched.borrow_mut().push_back((header, read));
+                    self.fetched.borrow_mut().push_back((current.header, read));
                     feed.ready.wake();
                 }
                 _ => self.end_turn(feed, key),

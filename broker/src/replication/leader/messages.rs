@@ -51,10 +51,10 @@ impl Feed {
         match state {
             State::Rejected => self.reject(shard, header, frame),
             State::Sending { next, .. } if !is_paused => {
-                let read = self.read(shard, header, next, bytes_max).await;
+                let read = self.read(shard, &current, next, bytes_max).await;
                 self.push_read(shard, header, read, frame);
             }
-            _ => match (self.subscribed(shard, header), state) {
+            _ => match (self.subscribed(shard, &current), state) {
                 (Ok(partition), State::Accepted(to)) => self.align(header, &partition, to, frame),
                 (Ok(_), _) => {}
                 (Err(cause), _) => self.fail(shard, header, cause, frame),
@@ -62,8 +62,8 @@ impl Feed {
         }
     }
 
-    fn subscribed(&self, shard: &Shard, header: Header) -> Result<Rc<Partition>, Cause> {
-        let partition = self.led(shard, header)?;
+    fn subscribed(&self, shard: &Shard, current: &Subscription) -> Result<Rc<Partition>, Cause> {
+        let partition = self.led(shard, current.header, current.partition)?;
         partition.is_subscribed(self.follower).then_some(partition).ok_or(Cause::SubscriptionEnded)
     }
 
@@ -152,11 +152,11 @@ impl Feed {
     pub(super) async fn read(
         &self,
         shard: &Shard,
-        header: Header,
+        current: &Subscription,
         from: Offset,
         bytes_max: usize,
     ) -> Result<Read, Cause> {
-        let partition = self.subscribed(shard, header)?;
+        let partition = self.subscribed(shard, current)?;
         let (key, throttle) = (partition.key, &shard.replication.throttles.sent);
         let (paces, follower) = (&shard.replication.throttles.balancer, self.follower.broker);
         let (is_throttled, is_paced) =
@@ -195,7 +195,7 @@ impl Feed {
     }
 
     fn reject(&self, shard: &Shard, header: Header, frame: &mut LeaderFrame) {
-        if self.is_current(header) {
+        if self.current(header).is_some() {
             self.subscriptions.borrow_mut().remove(&header.key);
             self.unsubscribe(shard, header.key);
         }

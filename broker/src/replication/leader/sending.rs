@@ -85,7 +85,9 @@ impl Sender<'_> {
         let is_link_full = self.flow.take_has_waited();
         let (mut frame, mut deadline, mut last) = (LeaderFrame::new(feed.version), None, None);
         loop {
-            shard.replication.feeds.find(feed.follower.stream)?;
+            if feed.is_closed.get() {
+                return None;
+            }
             let (notified, limit) = (feed.ready.notified(), FRAME_BYTES.min(self.flow.size()));
             while let Some(class) = (frame.len() < limit).then(|| self.choose()).flatten() {
                 // The follower handles a frame only when it has all of it.
@@ -150,7 +152,7 @@ impl Sender<'_> {
         let Some(current) = current.filter(|it| !it.is_paused) else { return Class::Light };
         let State::Sending { next, .. } = current.state else { return Class::Light };
         let catches_up = || {
-            self.shard.partitions.find(key).is_some_and(|partition| {
+            self.shard.partitions.find_by(&mut { current.partition }).is_some_and(|partition| {
                 next < partition.log_end() && !partition.is_awaited(self.feed.follower.broker)
             })
         };

@@ -16,7 +16,7 @@ use ringlane_wire::messages::fetch::FetchRequest;
 
 use buffered::BufferedPartitions;
 use plan::DetachedPlan;
-pub(crate) use plan::{AskedPartition, Basis, FetchKind, Plan};
+pub(crate) use plan::{AskedPartition, Basis, FetchKind, Plan, Route};
 
 /// How long a session is safe from larger ones after its beginning, and from any after its last use
 /// (Kafka's `MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS`).

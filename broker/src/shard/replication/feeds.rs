@@ -10,7 +10,7 @@ use ringlane_sorted::{SortedMap, SortedSet};
 
 use super::Header;
 use super::ready_queue::ReadyQueue;
-use crate::partition::{Observer, PartitionKey};
+use crate::partition::{Observer, PartitionHandle, PartitionKey};
 
 /// Partitions by the broker, and its epoch, whose replica lacks committed records.
 pub(crate) type LostReplicas = SortedMap<(BrokerId, i64), SortedSet<PartitionKey>>;
@@ -31,12 +31,14 @@ pub(crate) struct Feed {
     pub(crate) version: u16,
     pub(crate) subscriptions: RefCell<SortedMap<PartitionKey, Subscription>>,
     pub(crate) ready: Rc<ReadyQueue>,
+    pub(crate) is_closed: Cell<bool>,
 }
 
 /// A follower's subscription to one partition.
 #[derive(Clone, Copy)]
 pub(crate) struct Subscription {
     pub(crate) header: Header,
+    pub(crate) partition: PartitionHandle,
     pub(crate) state: State,
     /// The follower is throttled, and wants no batches for now.
     pub(crate) is_paused: bool,
@@ -75,8 +77,8 @@ impl Feeds {
     pub(crate) fn open(&self, broker: BrokerId, broker_epoch: i64, version: u16) -> u64 {
         let stream = self.next.replace(self.next.get() + 1);
         let follower = Subscriber { broker, broker_epoch, stream };
-        let feed =
-            Feed { follower, version, subscriptions: RefCell::default(), ready: Rc::default() };
+        let (subscriptions, ready, is_closed) = Default::default();
+        let feed = Feed { follower, version, subscriptions, ready, is_closed };
         self.open.borrow_mut().insert(stream, Rc::new(feed));
         stream
     }
@@ -88,16 +90,25 @@ impl Feeds {
 
     /// Closes a stream, and returns it.
     pub(crate) fn close(&self, stream: u64) -> Option<Rc<Feed>> {
-        self.open.borrow_mut().remove(&stream).inspect(|feed| feed.ready.wake())
+        let feed = self.open.borrow_mut().remove(&stream)?;
+        feed.is_closed.set(true);
+        feed.ready.wake();
+        Some(feed)
     }
 }
 
 impl Feed {
     /// Replaces the subscription to a partition.
-    pub(crate) fn insert(&self, header: Header, state: State) {
+    pub(crate) fn insert(&self, header: Header, partition: PartitionHandle, state: State) {
         let last_read = LastRead::None;
-        let subscription =
-            Subscription { header, state, is_paused: false, has_consumers: false, last_read };
+        let subscription = Subscription {
+            header,
+            partition,
+            state,
+            is_paused: false,
+            has_consumers: false,
+            last_read,
+        };
         self.subscriptions.borrow_mut().insert(header.key, subscription);
         self.ready.mark_ready(header.key);
     }
@@ -110,8 +121,8 @@ impl Feed {
         }
     }
 
-    /// Returns whether no newer subscription has replaced that one.
-    pub(crate) fn is_current(&self, header: Header) -> bool {
-        self.subscriptions.borrow().get(&header.key).is_some_and(|known| known.header == header)
+    /// Returns a subscription, unless a newer one has replaced it.
+    pub(crate) fn current(&self, header: Header) -> Option<Subscription> {
+        self.subscriptions.borrow().get(&header.key).filter(|known| known.header == header).copied()
     }
 }

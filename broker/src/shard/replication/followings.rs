@@ -12,7 +12,7 @@ use ringlane_sorted::{SortedMap, SortedSet};
 
 use super::Header;
 use super::ready_queue::ReadyQueue;
-use crate::partition::{Observer, PartitionKey};
+use crate::partition::{Observer, PartitionHandle, PartitionKey};
 
 /// The first wait after a rejection: the leader may not know of its election yet.
 const REJECTED_BACKOFF: Duration = Duration::from_millis(5);
@@ -91,6 +91,7 @@ pub(crate) struct Following {
 #[derive(Clone, Copy)]
 pub(crate) struct Subscription {
     pub(crate) header: Header,
+    pub(crate) partition: PartitionHandle,
     pub(crate) state: State,
     /// The last acknowledgement that was sent.
     pub(crate) ack: Option<Ack>,
@@ -136,6 +137,7 @@ impl Subscription {
     fn new(header: Header) -> Self {
         Self {
             header,
+            partition: header.key.into(),
             state: State::New,
             ack: None,
             is_paused: false,

@@ -17,6 +17,7 @@ use ringlane_reactor::{Instant, Loan, ShardId, race};
 use ringlane_wire::messages::fetch::FetchResponse;
 use ringlane_wire::streaming::read_fetch;
 use ringlane_wire::{ErrorCode, Reader};
+use smallvec::SmallVec;
 
 use super::reading::{PartitionRead, ReadOptions, ReadResult, read_partitions};
 use crate::apis::peer::Stage;
@@ -64,6 +65,9 @@ impl KeptPlan {
     }
 }
 
+/// Most fetches of a consumer that keeps up have one active partition.
+type Results = SmallVec<[ReadResult; 1]>;
+
 /// A fetch in progress.
 struct Fetch {
     request: Request,
@@ -71,14 +75,14 @@ struct Fetch {
     session: SessionUse,
     plan: Box<Plan>,
     /// The latest result for each active partition of the plan, in its order.
-    results: Vec<ReadResult>,
+    results: Results,
     options: ReadOptions,
     deadline: Instant,
     bytes_min: usize,
     /// How many partitions the first read has set aside.
     set_aside_count: Option<usize>,
     /// What partitions have handed over during the last wait.
-    handoffs: Vec<Handoff>,
+    handoffs: SmallVec<[Handoff; 1]>,
     /// The bytes in `results`, on the connection's account.
     memory: Option<MemoryReservation>,
 }
@@ -116,12 +120,12 @@ pub(crate) async fn handle(request: Request) -> Handled {
         kind,
         session,
         plan,
-        results: Vec::new(),
+        results: Results::new(),
         options,
         deadline,
         bytes_min: bytes_min as usize,
         set_aside_count: None,
-        handoffs: Vec::new(),
+        handoffs: SmallVec::new(),
         memory: None,
         request,
     };
@@ -199,7 +203,7 @@ impl Fetch {
                 (!partition.is_truncating()).then(offsets).map(|it| (it.0.offset(), it.1.offset()))
             });
         }
-        let (active, mut reads) = (self.plan.active(), ByOwner::new());
+        let (active, mut unread) = (self.plan.active(), SmallVec::<[usize; 4]>::new());
         let mut set_aside_count = 0;
         self.results.reserve(active.len());
         for (index, slot) in active.iter().enumerate() {
@@ -214,15 +218,18 @@ impl Fetch {
                     ReadResult::empty(point.at(offset), self.kind.read_committed)
                 }
                 (Ok(_), None) => {
-                    let (owner, read) = partition_read(&self.plan, index);
-                    reads.push(owner, read);
+                    unread.push(index);
                     ErrorCode::NONE.into()
                 }
             });
         }
         self.set_aside_count.get_or_insert(set_aside_count);
         let (mut budget_bytes, mut is_full) = (self.options.bytes_max, false);
-        if !self.take_handoffs(shard, &reads) && reads.owner_count() > 0 {
+        if !self.take_handoffs(shard, &unread) && !unread.is_empty() {
+            let mut reads = ByOwner::new();
+            for (owner, read) in unread.iter().map(|index| partition_read(&self.plan, *index)) {
+                reads.push(owner, read);
+            }
             let account = self.request.held.account();
             let mut memory = account.hold(&shard.reactor, budget_bytes, LEAST_BYTES).await;
             budget_bytes = memory.bytes();
@@ -238,22 +245,22 @@ impl Fetch {
         self.bytes_min.min(budget_bytes).saturating_sub(self.available_bytes())
     }
 
-    /// Stores the handoffs in place of `reads` and returns true, if each of those has one.
-    fn take_handoffs(&mut self, shard: &Shard, reads: &ByOwner<PartitionRead>) -> bool {
+    /// Stores the handoffs and returns true, if each of the `unread` results has one.
+    fn take_handoffs(&mut self, shard: &Shard, unread: &[usize]) -> bool {
         let mut handoffs = std::mem::take(&mut self.handoffs);
         handoffs.retain(|it| it.point.read_committed == self.kind.read_committed);
         let bytes: usize = handoffs.iter().map(|it| it.batches.len()).sum();
         if bytes > self.options.bytes_max || shard.cluster.isolation.is_isolated() {
             return false;
         }
-        for read in reads.iter() {
-            let slot = self.plan.active()[read.index];
+        for &index in unread {
+            let slot = self.plan.active()[index];
             let found = handoffs.iter().position(|it| self.plan.entry(slot).takes(it));
             // The reads then replace what was stored so far.
             let Some(found) = found else { return false };
             let Handoff { point, batches, .. } = handoffs.swap_remove(found);
             self.plan.note_read(slot, Some(point));
-            self.results[read.index] =
+            self.results[index] =
                 ReadResult { batches, ..ReadResult::empty(point, point.read_committed) };
         }
         true

@@ -10,12 +10,14 @@ use ringlane_wire::messages::fetch::{
 };
 use ringlane_wire::streaming::{FetchResponseWriter, IdlePartition};
 use ringlane_wire::{ErrorCode, Records};
+use smallvec::SmallVec;
 
+use super::Results;
 use crate::apis::records::reading::ReadResult;
 use crate::apis::{Answer, Request, error_versions, topics, traffic};
 use crate::cluster::nodes::{self, Hint, Hints};
 use crate::partition::Batches;
-use crate::shard::{AskedPartition, FetchKind, Plan, SessionUse};
+use crate::shard::{AskedPartition, FetchKind, Plan, Route, SessionUse};
 
 /// From this version on a response names new leaders (KIP-951).
 const HINTS_FROM: i16 = 16;
@@ -27,7 +29,7 @@ pub(super) fn build(
     session: SessionUse,
     kind: FetchKind,
     mut plan: Box<Plan>,
-    results: Option<Vec<ReadResult>>,
+    results: Option<Results>,
 ) -> Answer {
     let (shard, sessions) = (&request.shard, &request.shard.clients.fetch_sessions);
     let (now, size) = (shard.reactor.coarse_now(), if results.is_some() { plan.len() } else { 0 });
@@ -38,8 +40,8 @@ pub(super) fn build(
             return request.answer_later(&FetchResponse { error_code, ..Default::default() });
         }
     };
-    let mut changed = Vec::new();
-    let slots = match (&results, session) {
+    let mut changed = SmallVec::<[usize; 4]>::new();
+    let slots: &[usize] = match (&results, session) {
         (None, _) => &changed,
         (Some(results), SessionUse::Continue { .. }) => {
             let has_changed = |(slot, result): &(&usize, &ReadResult)| {
@@ -53,7 +55,7 @@ pub(super) fn build(
     };
     let mut results = results.unwrap_or_default();
     let sent = results.iter().map(|result| (result.offsets(), result.batches.len() > 0));
-    let sent: Vec<_> = sent.collect();
+    let sent: SmallVec<[_; 4]> = sent.collect();
     let answer = encode(request, session_id, kind, &plan, slots, &mut results);
     plan.note_response(sent.into_iter());
     if session != SessionUse::None {
@@ -81,12 +83,14 @@ fn encode(
     let gives_hints =
         request.version >= HINTS_FROM && !request.shard.cluster.isolation.is_isolated();
     let mut hints = Hints::new(&image, &request.listener, gives_hints);
+    let copied_bytes = results.iter().map(|result| result.batches.copied_bytes()).sum();
     let (mut ranges, mut results) = (VecDeque::new(), plan.active().iter().zip(results));
     let topics = slots.chunk_by(|a, b| plan.entry(*a).asked.has_topic_of(&plan.entry(*b).asked));
-    let (topics, pause_ms): (Vec<_>, _) = (topics.collect(), request.throttle_time_ms());
+    let (topics, pause_ms): (SmallVec<[_; 2]>, _) = (topics.collect(), request.throttle_time_ms());
     let (version, id, counts) =
         (request.version, request.correlation_id, (topics.len(), slots.len()));
-    let mut w = FetchResponseWriter::new(version, id, pause_ms, session_id, counts);
+    let mut w =
+        FetchResponseWriter::with_room(version, id, pause_ms, session_id, counts, copied_bytes);
     for slots in topics {
         let AskedPartition { topic, topic_id, .. } = &plan.entry(slots[0]).asked;
         w.topic(topic, *topic_id, slots.len());
@@ -94,14 +98,9 @@ fn encode(
             let entry = plan.entry(*slot);
             let Some(point) = entry.settled_point() else {
                 let (_, found) = results.find(|it| it.0 == slot).expect("it is active");
-                w.partition(&partition(
-                    request,
-                    &image,
-                    &mut hints,
-                    &entry.asked,
-                    found,
-                    &mut ranges,
-                ));
+                count_records(request, entry.route.as_ref().ok(), found);
+                let asked = &entry.asked;
+                w.partition(&partition(request, &image, &mut hints, asked, found, &mut ranges));
                 continue;
             };
             w.idle_partition(IdlePartition {
@@ -128,7 +127,15 @@ fn encode(
     request.sent(finished.map(|(parts, errors)| (Answer::Send(parts), errors)), pause_ms)
 }
 
-/// Counts the traffic of an active partition, and takes its batches.
+fn count_records(request: &Request, route: Option<&Route>, found: &ReadResult) {
+    if let Some(route) = route.filter(|_| found.batches.len() > 0) {
+        let (mut slot, is_cold) = (route.load_slot.get(), found.is_from_disk || found.is_remote);
+        traffic::count_fetched(request, (route.key, &mut slot), found.batches.len(), is_cold);
+        route.load_slot.set(slot);
+    }
+}
+
+/// Takes the batches of an active partition, and counts its error.
 fn partition(
     request: &Request,
     image: &ClusterImage,
@@ -139,10 +146,6 @@ fn partition(
 ) -> PartitionData<'static> {
     let index = asked.partition.partition;
     let error_code = error_versions::known(request, found.error_code);
-    if let Some(point) = found.seen.filter(|_| found.batches.len() > 0) {
-        let is_cold = found.is_from_disk || found.is_remote;
-        traffic::count_fetched(request, point.key, found.batches.len(), is_cold);
-    }
     let mut data = partition_data(index, error_code, found, ranges);
     if found.is_error_or_redirect() {
         let known = topics::named(image, request.version, &asked.topic, asked.topic_id).ok();

@@ -5,6 +5,7 @@
 //! has put it on the ready list, or it has records, an error or offsets that the client was not
 //! sent. A fetch touches no other partition of a session.
 
+use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -15,6 +16,7 @@ use ringlane_wire::messages::fetch::{FetchPartition, FetchTopic, ForgottenTopic}
 use ringlane_wire::{ErrorCode, Uuid};
 use slab::Slab;
 
+use crate::load::PartitionSlot;
 use crate::partition::{Handoff, Handoffs, PartitionKey, ReadPoint, Watch};
 use crate::security::Session;
 
@@ -85,6 +87,7 @@ pub(crate) struct Route {
     pub(crate) owner: ShardId,
     pub(crate) key: PartitionKey,
     pub(crate) watch: Watch,
+    pub(crate) load_slot: Cell<Option<PartitionSlot>>,
 }
 
 /// One partition of a plan. Its index in the plan is called its slot.
@@ -143,6 +146,8 @@ pub(crate) struct Plan {
     pub(crate) basis: Option<Basis>,
     entries: Slab<Entry>,
     slots: SortedMap<Name, usize>,
+    /// The name of the last topic in a request, so that the next need not allocate it.
+    last_name: Option<Rc<str>>,
     ready: ReadyList,
     pub(crate) handoffs: Arc<Handoffs>,
     active: Vec<usize>,
@@ -231,7 +236,10 @@ impl Plan {
         name: &mut Option<Rc<str>>,
         partition: &FetchPartition,
     ) -> usize {
-        let (topic, topic_id) = (name.get_or_insert_with(|| topic.topic.into()), topic.topic_id);
+        let last = self.last_name.take().filter(|last| **last == *topic.topic);
+        let shared = name.get_or_insert_with(|| last.unwrap_or_else(|| topic.topic.into()));
+        self.last_name = Some(shared.clone());
+        let (topic, topic_id) = (shared, topic.topic_id);
         match self.slots.get(&(partition.partition, topic_id, topic.clone())) {
             Some(slot) => *slot,
             None => {
@@ -376,7 +384,12 @@ impl Plan {
             let new = resolve(&entry.asked);
             if !entry.route.as_ref().is_ok_and(|old| new == Ok((old.owner, old.key))) {
                 let watch = || Watch::new(self.ready.clone(), &self.handoffs, slot);
-                entry.route = new.map(|(owner, key)| Route { owner, key, watch: watch() });
+                entry.route = new.map(|(owner, key)| Route {
+                    owner,
+                    key,
+                    watch: watch(),
+                    load_slot: Cell::new(None),
+                });
                 entry.point = None;
                 self.activate(slot);
             }

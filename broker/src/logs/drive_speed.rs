@@ -41,7 +41,7 @@ pub(super) async fn choose(shard: &Shard, directory: &Path) -> WriteOnceConfig {
             }
             Err(error) => {
                 let directory = directory.display();
-                tracing::warn!(%directory, "cannot measure the drive, so it counts as slow: {error}");
+                tracing::warn!(%directory, "cannot measure the drive, assuming slow: {error}");
                 return config;
             }
         },

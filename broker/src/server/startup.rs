@@ -218,7 +218,7 @@ async fn register(
         "ringlane.durable",
         "ringlane.commit",
     ];
-    let limit = (config.topic_shards_max > 0).then_some("ringlane.topic.shards.max");
+    let limit = setting("ringlane.topic.shards.max").filter(|(_, value)| !value.starts_with('-'));
     let began = if is_clean { AFTER_STOP } else { AFTER_CRASH };
     let began = (BEGAN.to_owned(), began.to_owned());
     let declared = [began].into_iter().chain(peers::declared_listener(config));
@@ -230,7 +230,7 @@ async fn register(
         rack: (!config.broker_rack.is_empty()).then(|| config.broker_rack.clone()),
         fenced,
         is_clean,
-        settings: deciding.into_iter().chain(limit).filter_map(setting).chain(declared).collect(),
+        settings: deciding.into_iter().filter_map(setting).chain(limit).chain(declared).collect(),
     };
     let command = Command::RegisterBroker(registration.clone());
     let registered = submit_with_retry(shard, controller, command);

@@ -44,8 +44,9 @@ impl LeaderCounts {
     }
 }
 
-/// Places a partition on `brokers`, of which the first leads. Its core is the `allowed` one with the
-/// fewest leaders of the topic, then of all topics, then with the fewest replicas on these brokers.
+/// Places a partition on `brokers`, of which the first leads. Its core is the `allowed` one with
+/// the fewest leaders of the topic, then of all topics, then with the fewest replicas on these
+/// brokers.
 pub(crate) fn place_by_leader(
     loads: &mut CoreLoads,
     all: &mut LeaderCounts,

@@ -30,7 +30,7 @@ use standing_queue::StandingQueue;
 const SAMPLED_ONE_IN: u32 = 16;
 /// After this time without a completion, an inline write would probably block, too.
 const STUCK: Duration = Duration::from_millis(100);
-/// A shard tells the scheduler of its appends and writes at most this often, since that takes a lock.
+/// A shard reports its appends and writes at most this often, since that takes a lock.
 const REPORT_INTERVAL: Duration = Duration::from_millis(10);
 /// A volume with a rate limit may let the writes of this time pass at once.
 const BURST: Duration = Duration::from_millis(100);

@@ -5,25 +5,32 @@ use ringlane_storage::{SegmentWriter, WriteOnceConfig};
 use super::BrokerConfig;
 use super::value::{Type, Value};
 
+/// Implements [`Value`] for an enum whose variants have these names.
+macro_rules! named_values {
+    ($type:ty, $names:expr, $allowed:literal) => {
+        impl Value for $type {
+            const TYPE: Type = Type::String;
+
+            fn parse(text: &str) -> Result<Self, String> {
+                let found = $names.into_iter().find(|(name, _)| *name == text);
+                found.map(|(_, value)| value).ok_or_else(|| $allowed.into())
+            }
+
+            fn show(&self) -> String {
+                let found = $names.into_iter().find(|(_, value)| value == self);
+                found.expect("every value has a name").0.to_owned()
+            }
+        }
+    };
+}
+
 const WRITERS: [(&str, SegmentWriter); 3] = [
     ("adaptive", SegmentWriter::Adaptive),
     ("direct", SegmentWriter::Direct),
     ("cached", SegmentWriter::Cached),
 ];
 
-impl Value for SegmentWriter {
-    const TYPE: Type = Type::String;
-
-    fn parse(text: &str) -> Result<Self, String> {
-        let found = WRITERS.iter().find(|(name, _)| *name == text);
-        found.map(|(_, writer)| *writer).ok_or_else(|| "must be adaptive, direct or cached".into())
-    }
-
-    fn show(&self) -> String {
-        let found = WRITERS.iter().find(|(_, writer)| writer == self);
-        found.expect("every writer has a name").0.to_owned()
-    }
-}
+named_values!(SegmentWriter, WRITERS, "must be adaptive, direct or cached");
 
 /// The value of `ringlane.journal.bypass.drive`: whether a drive syncs a segment so fast that busy
 /// partitions need no journal.
@@ -41,19 +48,7 @@ pub enum DriveSpeed {
 const SPEEDS: [(&str, DriveSpeed); 3] =
     [("auto", DriveSpeed::Auto), ("fast", DriveSpeed::Fast), ("slow", DriveSpeed::Slow)];
 
-impl Value for DriveSpeed {
-    const TYPE: Type = Type::String;
-
-    fn parse(text: &str) -> Result<Self, String> {
-        let found = SPEEDS.iter().find(|(name, _)| *name == text);
-        found.map(|(_, speed)| *speed).ok_or_else(|| "must be auto, fast or slow".into())
-    }
-
-    fn show(&self) -> String {
-        let found = SPEEDS.iter().find(|(_, speed)| speed == self);
-        found.expect("every speed has a name").0.to_owned()
-    }
-}
+named_values!(DriveSpeed, SPEEDS, "must be auto, fast or slow");
 
 /// Returns the settings of storage for writing batches once.
 pub fn write_once_config(broker: &BrokerConfig) -> WriteOnceConfig {

@@ -193,7 +193,8 @@ impl Headroom {
         let (appended, written) = self.rates(now);
         self.last_committed = [self.rate(now, self.period.committed_bytes), self.last_committed[0]];
         self.raise(written.min(self.last_written));
-        self.count_calm_period(appended);
+        // Large appends bypass the journal anyway, so they show nothing about it.
+        self.count_calm_period(appended.min(self.last_committed[0]));
         let is_out = match self.route {
             Route::Journal => false,
             Route::Trial(trial) => self.end_trial(now, trial),
@@ -204,9 +205,9 @@ impl Headroom {
         (self.period_began, self.period, self.last_written) = (now, Report::default(), written);
     }
 
-    fn count_calm_period(&mut self, appended: f64) {
+    fn count_calm_period(&mut self, journaled: f64) {
         let (count, lowest) = std::mem::take(&mut self.calm);
-        let lowest = if count == 0 { appended } else { lowest.min(appended) };
+        let lowest = if count == 0 { journaled } else { lowest.min(journaled) };
         if self.route != Route::Journal || self.period.has_standing_queue {
             return;
         }

@@ -95,6 +95,17 @@ fn a_slow_period_that_looked_like_the_limit_is_forgotten() {
 }
 
 #[test]
+fn appends_that_bypass_the_journal_by_their_size_do_not_count_as_carried() {
+    let mut drive = Drive::with_bandwidth(1000);
+    for _ in 0..1000 {
+        drive.now = drive.now + STEP;
+        let large = Report { appended_bytes: 900_000, written_bytes: 900_000, ..Report::default() };
+        drive.headroom.report(drive.now, large);
+    }
+    assert_eq!(drive.load(650, 100).1, 1);
+}
+
+#[test]
 fn a_device_that_lacks_iops_is_tried_ever_more_rarely() {
     let mut drive = Drive { capacities: [1000, 300], ..Drive::default() };
     drive.load(2000, 100);

@@ -27,7 +27,7 @@ pub(crate) const JAVA_LINGER: Span = Span(Duration::from_millis(5));
 const NO_LINGER_RATE: f64 = 1_000.0;
 
 /// Keys make nearly every record a batch and a request, which saturates a broker early.
-const PRODUCTION_RATE: f64 = 250.0;
+const PRODUCTION_RATE: f64 = 100.0;
 
 const KEYS: u32 = 10_000;
 const MANY_PRODUCERS: u32 = 200;

@@ -31,6 +31,21 @@ fn a_group_goes_on_where_it_was() {
     assert!(ended.stderr.contains("`ringlane group list`"), "{}", ended.stderr);
 }
 
+#[test]
+fn several_groups_are_described_even_if_one_is_missing() {
+    let broker = Broker::start(&[]);
+    run(&broker, &["topic", "create", "t", "--partitions", "1"]);
+    run_with(&broker, &["produce", "t"], b"a\nb\n");
+    run(&broker, &["consume", "t", "--group", "g", "--until-end"]);
+    run(&broker, &["consume", "t", "--group", "h", "-n", "1"]);
+    let both = json(&broker, &["group", "describe", "g", "h"]);
+    assert_eq!([0, 1].map(|at| both[at]["partitions"][0]["lag"].as_i64()), [Some(0), Some(1)]);
+    let ended = end(command(&broker, &["group", "describe", "g", "absent", "h"]), b"");
+    assert_eq!(ended.code, Some(1));
+    assert!(ended.stderr.contains("the group absent does not exist"), "{}", ended.stderr);
+    assert_eq!(ended.stdout.matches("total lag").count(), 2, "{}", ended.stdout);
+}
+
 /// `tail -f` goes on for days: a topic may get partitions meanwhile.
 #[test]
 fn partitions_that_a_topic_gets_later_are_read() {

@@ -25,6 +25,25 @@ fn lines_with_keys_and_headers_come_back() {
 }
 
 #[test]
+fn a_key_and_tombstones_come_from_options() {
+    let broker = Broker::start(&[]);
+    run(&broker, &["topic", "create", "t", "--partitions", "1"]);
+    run_with(&broker, &["produce", "t", "--key", "-1"], b"a\nb\n");
+    run(&broker, &["produce", "t", "--key", "k", "--tombstone"]);
+    run_with(&broker, &["produce", "t", "--tombstone"], b"x\r\n\r\ny\r\n");
+    let lines = run(&broker, &["consume", "t", "--until-end", "--json"]);
+    let records = lines.lines().map(|line| {
+        let record: serde_json::Value = serde_json::from_str(line).expect("JSON");
+        format!("{}={}", record["key"].as_str().expect("a key"), record["value"])
+    });
+    assert_eq!(Vec::from_iter(records), ["-1=\"a\"", "-1=\"b\"", "k=null", "x=null", "y=null"]);
+    let format = ["consume", "t", "-n", "1", "--format", "%k{hex} %v{base64}"];
+    assert_eq!(run(&broker, &format), "2d31 YQ==");
+    let both = end(command(&broker, &["produce", "t", "--key", "k", "-K", ":"]), b"");
+    assert_eq!(both.code, Some(2));
+}
+
+#[test]
 fn it_starts_where_it_is_told() {
     let broker = Broker::start(&[]);
     run(&broker, &["topic", "create", "t", "--partitions", "1"]);

@@ -29,7 +29,7 @@ const LAGS_AT_ONCE: usize = 32;
   ringlane group list --type share
   ringlane group describe billing
   ringlane group describe billing --members
-  ringlane group describe billing --json
+  ringlane group describe billing shipping --json
   ringlane group reset billing --to earliest                  reads all again
   ringlane group reset billing --topic orders --to 2026-05-01T00:00:00Z --dry-run
   ringlane group reset billing-v2 --from-group billing

@@ -37,6 +37,7 @@ const METADATA_MAX_AGE: Duration = Duration::from_secs(5);
 #[derive(Args, Clone)]
 #[command(after_help = "What --format knows:
   %k key   %v value   %h headers   %t topic   %p partition   %o offset   %T timestamp in ms   %% a percent sign
+  {hex} or {base64} after %k, %v or %h encodes the bytes, as in %v{hex}
   \\n newline   \\t tab   \\r carriage return   \\0 zero byte   \\\\ backslash
 
 Examples:

@@ -40,6 +40,8 @@ const SIGNAL_GRACE: Duration = Duration::from_secs(1);
 #[command(after_help = "Examples:
   echo hello | ringlane produce greetings
   ringlane produce orders --key-separator : < orders.txt     each line is KEY:VALUE
+  echo paid | ringlane produce orders --key 17
+  ringlane produce orders --key 17 --tombstone               deletes the key from a compacted topic
   ringlane produce logs --compression zstd < access.log
   ringlane produce files --file report.pdf picture.png --key-is-path
   ringlane produce notes --text < notes.txt                  lines from Windows or a spreadsheet
@@ -56,7 +58,14 @@ pub struct Produce {
     /// Give each file's record its path as key: `ringlane consume --output` makes files of them again.
     #[arg(long, requires = "files")]
     key_is_path: bool,
-    /// What separates the key from the value in a line; without it records have no key. \t is a tab.
+    /// The key of every record.
+    #[arg(long, short, value_name = "KEY", allow_hyphen_values = true)]
+    #[arg(conflicts_with_all = ["key_is_path", "key_separator", "json"])]
+    key: Option<String>,
+    /// Write tombstones, which have no value: one for --key, or else one for each line, as its key.
+    #[arg(long, conflicts_with_all = ["files", "key_separator", "json"])]
+    tombstone: bool,
+    /// What separates the key from the value in a line. \t is a tab.
     #[arg(long, short = 'K', value_name = "TEXT", conflicts_with = "files", value_parser = separator)]
     key_separator: Option<String>,
     /// Each line is a record in JSON, as `ringlane consume --json` prints it: key, value, headers, timestamp.
@@ -153,9 +162,10 @@ struct Sink<'a> {
 }
 
 impl Sink<'_> {
-    async fn put(&self, key: Option<&[u8]>, value: &[u8]) -> Result<(), Failure> {
-        let (value, headers) = (Some(value), &self.headers[..]);
-        let record = ProducerRecord { key, value, headers, timestamp: None };
+    /// Without a `key`, the record has that of the command line, if there is one.
+    async fn put(&self, key: Option<&[u8]>, value: Option<&[u8]>) -> Result<(), Failure> {
+        let key = key.or(self.args.key.as_deref().map(str::as_bytes));
+        let record = ProducerRecord { key, value, headers: &self.headers, timestamp: None };
         self.put_record(&record, self.args.partition, [false; 2]).await
     }
 
@@ -249,8 +259,12 @@ fn separator(text: &str) -> Result<String, String> {
 impl Produce {
     /// Runs the command.
     pub fn run(self) -> Result<(), Failure> {
-        if self.schemas.has_key_schema() && self.key_separator.is_none() && !self.json {
-            return Err(Failure::Usage("--key-schema needs --key-separator or --json".into()));
+        let has_keys =
+            self.key.is_some() || self.tombstone || self.key_separator.is_some() || self.json;
+        if self.schemas.has_key_schema() && !has_keys {
+            return Err(Failure::Usage(
+                "--key-schema needs --key, --key-separator or --json".into(),
+            ));
         }
         let connect = self.connect.clone();
         // A topic is made by writing to it, where the broker allows that (auto.create.topics.enable).
@@ -276,7 +290,8 @@ async fn produce(client: Client, args: Produce) -> Result<(), Failure> {
     let headers = args.headers.iter();
     let headers = headers.map(|(k, v)| Header { key: k.as_bytes(), value: Some(v.as_bytes()) });
     let encoders = args.schemas.load(&reactor, &args.connect, &args.topic).await?;
-    let is_typed = args.files.is_empty() && io::stdin().is_terminal();
+    let has_input = !args.tombstone || args.key.is_none();
+    let is_typed = has_input && args.files.is_empty() && io::stdin().is_terminal();
     if is_typed && !args.quiet {
         tell("each line that you type becomes a record; Ctrl-D ends");
     }
@@ -295,8 +310,11 @@ async fn produce(client: Client, args: Produce) -> Result<(), Failure> {
         missing: RefCell::new(missing),
     };
     let source = async {
-        if args.files.is_empty() {
+        if !has_input {
+            sink.put(None, None).await
+        } else if args.files.is_empty() {
             let form = match &args.key_separator {
+                _ if args.tombstone => Form::Key,
                 _ if args.json => Form::Json,
                 Some(separator) => Form::KeyAndValue(separator.as_bytes()),
                 None => Form::Value,

@@ -7,17 +7,19 @@ use serde_json::json;
 
 use crate::connect::Connect;
 use crate::failure::{Failure, Named};
-use crate::output::{Table, list, print, print_json, print_line, screen_size};
+use crate::hint;
+use crate::output::{Table, list, print, print_json, print_line, screen_size, tell};
 
-/// Show a group: its state, and for each partition its offset, its lag and who reads it.
+/// Show groups: the state of each, and for each partition its offset, its lag and who reads it.
 #[derive(Args, Clone)]
 pub(super) struct Describe {
-    /// The group's id.
-    group: String,
+    /// The ids of the groups.
+    #[arg(required = true, value_name = "GROUP")]
+    groups: Vec<String>,
     /// Show each member with its id and its partitions or tasks instead.
     #[arg(long)]
     members: bool,
-    /// As JSON, with partitions and members.
+    /// As JSON, with partitions and members. Several groups are an array.
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -32,13 +34,45 @@ pub(super) async fn existing(client: &Client, id: &str) -> Result<Group, Failure
     })
 }
 
+/// A group that cannot be described does not hide the others, and fails the command at the end.
 pub(super) async fn run(client: Client, args: Describe) -> Result<(), Failure> {
-    let group = existing(&client, &args.group).await?;
-    if args.json {
-        return print_json(&as_json(&group, &groups::progress(&client, &group).await?));
+    let (mut failure, mut described, mut is_first) = (None, Vec::new(), true);
+    for id in &args.groups {
+        match look_up(&client, id, args.json || !args.members).await {
+            Ok((group, rows)) if args.json => described.push(as_json(&group, &rows)),
+            Ok((group, rows)) => {
+                if !std::mem::take(&mut is_first) {
+                    print_line("")?;
+                }
+                show(&group, &rows, args.members)?;
+            }
+            Err(error) => {
+                if let Some(earlier) = failure.replace(error) {
+                    tell(format!("ringlane: {}", hint::add(&client, earlier).await));
+                }
+            }
+        }
     }
-    let rows = if args.members { Vec::new() } else { groups::progress(&client, &group).await? };
-    let table = if args.members { members(&group) } else { partitions(&group, &rows) };
+    if args.json && args.groups.len() > 1 {
+        print_json(&described.into())?;
+    } else if let Some(only) = described.first() {
+        print_json(only)?;
+    }
+    failure.map_or(Ok(()), Err)
+}
+
+async fn look_up(
+    client: &Client,
+    id: &str,
+    has_rows: bool,
+) -> Result<(Group, Vec<Progress>), Failure> {
+    let group = existing(client, id).await?;
+    let rows = if has_rows { groups::progress(client, &group).await? } else { Vec::new() };
+    Ok((group, rows))
+}
+
+fn show(group: &Group, rows: &[Progress], shows_members: bool) -> Result<(), Failure> {
+    let table = if shows_members { members(group) } else { partitions(group, rows) };
     let count = match group.members.len() {
         1 => "1 member".to_owned(),
         count => format!("{count} members"),

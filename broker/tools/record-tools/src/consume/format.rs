@@ -1,6 +1,7 @@
 //! How a record is printed: by a template, or as a line of JSON.
 
 use std::io::Write;
+use std::str::Chars;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -17,13 +18,47 @@ pub(super) struct Format(Vec<Part>);
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Part {
     Text(Vec<u8>),
-    Key,
-    Value,
-    Headers,
+    Key(Encoding),
+    Value(Encoding),
+    /// The encoding is that of their values.
+    Headers(Encoding),
     Topic,
     Partition,
     Offset,
     Timestamp,
+}
+
+/// How bytes are printed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Encoding {
+    Raw,
+    Hex,
+    Base64,
+}
+
+impl Encoding {
+    /// Takes `{hex}` or `{base64}` from the start of `rest`. Other braces are text, as in JSON.
+    fn take(rest: &mut Chars<'_>) -> Self {
+        for (modifier, encoding) in [("{hex}", Self::Hex), ("{base64}", Self::Base64)] {
+            if let Some(after) = rest.as_str().strip_prefix(modifier) {
+                *rest = after.chars();
+                return encoding;
+            }
+        }
+        Self::Raw
+    }
+
+    fn write(self, bytes: Option<&[u8]>, buffer: &mut Vec<u8>) {
+        let bytes = bytes.unwrap_or_default();
+        let digit = |nibble: u8| b"0123456789abcdef"[usize::from(nibble)];
+        match self {
+            Self::Raw => buffer.extend_from_slice(bytes),
+            Self::Hex => {
+                buffer.extend(bytes.iter().flat_map(|it| [digit(it >> 4), digit(it & 15)]))
+            }
+            Self::Base64 => buffer.extend_from_slice(BASE64_STANDARD.encode(bytes).as_bytes()),
+        }
+    }
 }
 
 /// Takes a template apart.
@@ -38,9 +73,9 @@ pub(super) fn parse(template: &str) -> Result<Format, String> {
                 continue;
             }
             '%' => match characters.next() {
-                Some('k') => Part::Key,
-                Some('v' | 's') => Part::Value,
-                Some('h') => Part::Headers,
+                Some('k') => Part::Key(Encoding::take(&mut characters)),
+                Some('v' | 's') => Part::Value(Encoding::take(&mut characters)),
+                Some('h') => Part::Headers(Encoding::take(&mut characters)),
                 Some('t') => Part::Topic,
                 Some('p') => Part::Partition,
                 Some('o') => Part::Offset,
@@ -135,9 +170,9 @@ impl Part {
     fn write(&self, place: (&str, i32), record: &Record<'_>, buffer: &mut Vec<u8>) {
         match self {
             Part::Text(text) => buffer.extend_from_slice(text),
-            Part::Key => buffer.extend_from_slice(record.key.unwrap_or_default()),
-            Part::Value => buffer.extend_from_slice(record.value.unwrap_or_default()),
-            Part::Headers => write_headers(record, buffer),
+            Part::Key(encoding) => encoding.write(record.key, buffer),
+            Part::Value(encoding) => encoding.write(record.value, buffer),
+            Part::Headers(encoding) => write_headers(record, *encoding, buffer),
             Part::Topic => buffer.extend_from_slice(place.0.as_bytes()),
             Part::Partition => write_number(i64::from(place.1), buffer),
             Part::Offset => write_number(record.offset.0, buffer),
@@ -151,14 +186,14 @@ fn write_number(number: i64, buffer: &mut Vec<u8>) {
 }
 
 /// `key=value,key=value`.
-fn write_headers(record: &Record<'_>, buffer: &mut Vec<u8>) {
+fn write_headers(record: &Record<'_>, encoding: Encoding, buffer: &mut Vec<u8>) {
     for (index, header) in record.headers.clone().enumerate() {
         if index > 0 {
             buffer.push(b',');
         }
         buffer.extend_from_slice(header.key);
         buffer.push(b'=');
-        buffer.extend_from_slice(header.value.unwrap_or_default());
+        encoding.write(header.value, buffer);
     }
 }
 
@@ -243,6 +278,17 @@ mod tests {
         for bad in ["%x", "%", "\\q", "\\"] {
             assert!(parse(bad).is_err(), "{bad}");
         }
+    }
+
+    #[test]
+    fn bytes_can_be_hex_or_base64_and_other_braces_stay() {
+        with_record(|record| {
+            let mut buffer = Vec::new();
+            let format =
+                parse("%k{hex} %v{hex} %v{base64} %h{hex} {%k} %k{x}").expect("a template");
+            format.write(("t", 3), record, &mut buffer);
+            assert_eq!(buffer, b"6b6579 ff00 /wA= a=31,b= {key} key{x}");
+        });
     }
 
     #[test]

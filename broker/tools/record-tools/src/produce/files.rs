@@ -49,7 +49,7 @@ pub(super) async fn produce(
             }
         };
         sink.names.borrow_mut().push(path.display().to_string());
-        sink.put(key, &content).await?;
+        sink.put(key, Some(&content)).await?;
     }
     Ok(())
 }

@@ -22,6 +22,8 @@ const LINE_BYTES_MAX: usize = 256 << 20;
 #[derive(Clone, Copy)]
 pub(super) enum Form<'a> {
     Value,
+    /// Of a tombstone.
+    Key,
     /// With what stands between them.
     KeyAndValue(&'a [u8]),
     Json,
@@ -88,7 +90,7 @@ fn mode(sink: &Sink<'_>, form: Form<'_>) -> Mode {
     match form {
         _ if sink.args.binary => Mode::Binary,
         _ if sink.args.text => Mode::Text,
-        Form::KeyAndValue(_) => Mode::MostlyText,
+        Form::Key | Form::KeyAndValue(_) => Mode::MostlyText,
         Form::Value if sink.encoders.value.is_none() => Mode::MostlyBinary,
         Form::Value | Form::Json => Mode::Text,
     }
@@ -99,7 +101,7 @@ fn is_skipped(sink: &Sink<'_>, line: &[u8], form: Form<'_>) -> bool {
     line.trim_ascii().is_empty()
         && match form {
             _ if sink.encoders.key.is_some() || sink.encoders.value.is_some() => true,
-            Form::Json => true,
+            Form::Key | Form::Json => true,
             Form::KeyAndValue(separator) => split(line, separator).is_none(),
             Form::Value => false,
         }
@@ -111,7 +113,8 @@ async fn put(sink: &Sink<'_>, line: &[u8], form: Form<'_>, number: u64) -> Resul
         return Ok(());
     }
     let separator = match form {
-        Form::Value => return sink.put(None, line).await,
+        Form::Value => return sink.put(None, Some(line)).await,
+        Form::Key => return sink.put(Some(line), None).await,
         Form::KeyAndValue(separator) => separator,
         Form::Json => {
             let (key, value) = (&sink.encoders.key, &sink.encoders.value);
@@ -129,7 +132,7 @@ async fn put(sink: &Sink<'_>, line: &[u8], form: Form<'_>, number: u64) -> Resul
             "line {number} has no key: the separator {separator:?} is not in it (--key-separator)"
         )));
     };
-    sink.put(Some(key), value).await
+    sink.put(Some(key), Some(value)).await
 }
 
 async fn put_json(sink: &Sink<'_>, record: &JsonRecord) -> Result<(), Failure> {

@@ -136,13 +136,13 @@ pub(super) async fn confirm_leadership<C: StateMachine>(
 /// Returns the shard and partition that coordinate `key`.
 ///
 /// # Errors
-/// As [`partition_of`], and NOT_COORDINATOR where another broker does.
+/// NOT_COORDINATOR where another broker does, or none before the internal topic exists.
 fn locate<C: StateMachine>(
     shard: &Shard,
     key: &str,
 ) -> Result<(ShardId, PartitionIndex), ErrorCode> {
     let image = shard.image.current();
-    let index = partition_of(&image, C::TOPIC, key)?;
+    let index = partition_of(&image, C::TOPIC, key).map_err(|_| ErrorCode::NOT_COORDINATOR)?;
     let partition = image.partition(C::TOPIC, index);
     let partition = partition.filter(|partition| !shard.cluster.isolation.suspends(partition));
     match partition.and_then(|partition| partition.leader_core()) {

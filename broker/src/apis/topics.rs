@@ -105,6 +105,18 @@ pub(super) fn locate(
     Ok((owner(shard, &topic, index)?, (topic.id, PartitionIndex(index))))
 }
 
+/// Like [`locate`], whoever leads the partition. [`led`] then checks the client's leader epoch
+/// before the replica's role, as Kafka does.
+pub(super) fn locate_replica(
+    shard: &Shard,
+    image: &ClusterImage,
+    name: &str,
+    index: i32,
+) -> Result<(ShardId, PartitionKey), ErrorCode> {
+    let topic = find(image, name, Uuid::ZERO)?;
+    Ok((holder(shard, &topic, index)?, (topic.id, PartitionIndex(index))))
+}
+
 /// Returns the shard that has a replica of the partition, whoever leads it (KIP-392).
 pub(super) fn holder(shard: &Shard, topic: &Topic, index: i32) -> Result<ShardId, ErrorCode> {
     let partition =

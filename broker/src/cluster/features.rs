@@ -32,6 +32,8 @@ const STREAMS: Feature = Feature { name: "streams.version", first: 0, last: 1, u
 
 /// The features that have an effect here, by name.
 pub(crate) const SUPPORTED: &[Feature] = &[
+    // KIP-966: elections rely on eligible leader replicas, so they cannot be switched off.
+    Feature { name: "eligible.leader.replicas.version", first: 1, last: 1, unset: 1 },
     GROUP,
     // KIP-853: controllers get and lose votes while they run.
     Feature { name: "kraft.version", first: 1, last: 1, unset: 1 },
@@ -55,6 +57,11 @@ pub(crate) fn level(image: &ClusterImage, feature: &Feature) -> i16 {
         return 0;
     }
     image.features().get(feature.name).copied().unwrap_or(feature.unset)
+}
+
+/// Returns whether `feature` has only one level, which is in force without being stored.
+pub(crate) fn is_fixed(feature: &str) -> bool {
+    SUPPORTED.iter().any(|it| it.name == feature && it.first == it.last)
 }
 
 /// These features are off below metadata level 3, where a coordinator may move to an older release

@@ -142,21 +142,27 @@ impl Authentication {
         if self.frames_before_login > FRAMES_BEFORE_LOGIN_MAX {
             return self.fail(None, Vec::new(), "too many requests before a login").await;
         }
-        let problem = match (Frame::parse(frame, self.has_bare_tokens), self.exchange.take()) {
-            (Ok(Frame::ApiVersions), None) => return Step::Pass,
-            (Ok(Frame::Handshake(reply, name)), None) => return self.handshake(reply, name).await,
-            (Ok(Frame::Token(reply, token)), Some(exchange)) => {
-                return self.advance(exchange, reply, token).await;
-            }
-            (Ok(Frame::Handshake(reply, _) | Frame::Token(reply, _)), exchange) => {
-                let reason = "a login takes exactly one SaslHandshake, before SaslAuthenticate";
-                let response = reply.error(ErrorCode::ILLEGAL_SASL_STATE, reason);
-                return self.fail(exchange.as_deref(), response, reason).await;
-            }
-            (Ok(Frame::ApiVersions), Some(_)) => "ApiVersions after SaslHandshake".to_owned(),
-            (Err(problem), _) => problem,
-        };
-        self.fail(None, Vec::new(), &problem).await
+        let (response, problem) =
+            match (Frame::parse(frame, self.has_bare_tokens), self.exchange.take()) {
+                (Ok(Frame::ApiVersions), None) => return Step::Pass,
+                (Ok(Frame::Handshake(reply, name)), None) => {
+                    return self.handshake(reply, name).await;
+                }
+                (Ok(Frame::Token(reply, token)), Some(exchange)) => {
+                    return self.advance(exchange, reply, token).await;
+                }
+                (Ok(Frame::Handshake(reply, _) | Frame::Token(reply, _)), exchange) => {
+                    let reason = "a login takes exactly one SaslHandshake, before SaslAuthenticate";
+                    let response = reply.error(ErrorCode::ILLEGAL_SASL_STATE, reason);
+                    return self.fail(exchange.as_deref(), response, reason).await;
+                }
+                (Ok(Frame::ApiVersions), Some(_)) => (
+                    framing::refuse_api_versions(frame),
+                    "ApiVersions after SaslHandshake".to_owned(),
+                ),
+                (Err(problem), _) => (Vec::new(), problem),
+            };
+        self.fail(None, response, &problem).await
     }
 
     async fn handshake(&mut self, reply: Reply, name: &str) -> Step {

@@ -4,8 +4,8 @@
 //! whose replication connection has failed, until that is reachable again or fenced. When a probe
 //! breaks, the other broker is tried again until it greets or refuses. A refusal comes from a host
 //! that lives without the process, or from a firewall. So the exit is reported only if a third
-//! broker is refused, too, and the controller then checks its own connections. Everything else
-//! takes the session timeout.
+//! broker is refused, too, and the controller then checks its own connections. A broker that has
+//! announced its shutdown needs no such witness. Everything else takes the session timeout.
 //!
 //! [`Peer`] decides, and this file does the I/O.
 
@@ -203,8 +203,9 @@ async fn report(shard: &Rc<Shard>, broker: BrokerId, epoch: i64, is_overdue: boo
     let is_due = neighbours.must_report(broker, image.is_live(shard.broker()), is_overdue);
     let at = |id| endpoint(&image, &shard.config, id, None).cloned();
     let witnesses = Vec::from_iter(neighbours.working().filter_map(at));
+    let is_stopping = image.broker(broker).is_some_and(|it| it.epoch == epoch && it.is_stopping);
     drop(image);
-    if !is_due || !confirm_refusal(shard, broker, witnesses).await {
+    if !is_due || !(is_stopping || confirm_refusal(shard, broker, witnesses).await) {
         return false;
     }
     fence(shard, broker, epoch).await;

@@ -85,7 +85,7 @@ impl Placer {
 }
 
 pub(super) fn too_many() -> CommandError {
-    let message = "Unable to perform excessively large batch operation.";
+    let message = "Excessively large number of partitions per request.";
     CommandError::PolicyViolation(message.to_owned())
 }
 

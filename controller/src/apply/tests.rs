@@ -111,7 +111,7 @@ fn topics_are_refused_in_kafkas_words() {
             "Unable to replicate the partition 3 time(s): The target replication factor of 3 cannot be reached \
              because only 2 broker(s) are registered.",
         ),
-        (topic(1, "x", i32::MAX, 1), "Unable to perform excessively large batch operation."),
+        (topic(1, "x", i32::MAX, 1), "Excessively large number of partitions per request."),
         (
             NewTopic { replication_factor: 1, ..manual(1, "x", &[(0, &[0])]) },
             "A manual partition assignment was specified, but replication factor was not set to -1.",
@@ -176,7 +176,7 @@ fn partitions_are_only_added() {
             grow(4, Some(&[&[0]])),
             "Attempted to add 2 additional partition(s), but only 1 assignment(s) were specified.",
         ),
-        (grow(i32::MAX, None), "Unable to perform excessively large batch operation."),
+        (grow(i32::MAX, None), "Excessively large number of partitions per request."),
     ] {
         let (_, outcome) = run(image.clone(), [command]);
         let Outcome::PartitionsCreated(results) = outcome else { panic!("{outcome:?}") };

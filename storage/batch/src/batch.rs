@@ -303,6 +303,20 @@ pub fn stamp(bytes: &mut [u8], base_offset: Offset, epoch: LeaderEpoch) {
     put(bytes, BatchHeader::LEADER_EPOCH, &epoch.0.to_be_bytes());
 }
 
+/// Sets or removes the producer of a batch, and computes its CRC again. The records stay as they
+/// are, so nothing is compressed again.
+///
+/// # Panics
+/// When `bytes` is shorter than a header.
+pub fn stamp_producer(bytes: &mut [u8], producer: Option<(ProducerId, ProducerEpoch, Sequence)>) {
+    let (id, epoch, sequence) =
+        producer.unwrap_or((ProducerId::NONE, ProducerEpoch::NONE, Sequence::NONE));
+    put(bytes, BatchHeader::PRODUCER_ID, &id.0.to_be_bytes());
+    put(bytes, BatchHeader::PRODUCER_EPOCH, &epoch.0.to_be_bytes());
+    put(bytes, BatchHeader::BASE_SEQUENCE, &sequence.0.to_be_bytes());
+    seal(bytes);
+}
+
 /// Sets the append time of a batch, and computes its CRC again. It is for topics with
 /// `message.timestamp.type=LogAppendTime` (KIP-32). `bytes` is exactly the batch.
 ///

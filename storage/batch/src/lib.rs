@@ -14,7 +14,8 @@ mod validate;
 mod varint;
 
 pub use batch::{
-    BatchHeader, BatchView, Batches, TimestampType, batches, peek_len, stamp, stamp_log_append_time,
+    BatchHeader, BatchView, Batches, TimestampType, batches, peek_len, stamp,
+    stamp_log_append_time, stamp_producer,
 };
 pub use builder::{BatchBuilder, BatchFields, recompress};
 pub use compression::{Codec, Compression, Decompressor, compress};
@@ -28,5 +29,5 @@ pub use types::{
 };
 pub use validate::{
     Correction, Inspection, Limits, RecordError, Rejected, ValidBatch, inspect, validate,
-    validate_with,
+    validate_with, validate_with_record_limit,
 };

@@ -13,6 +13,7 @@ use crate::compression::{Codec, Decompressor};
 use crate::error::BatchError;
 use crate::record::Record;
 use crate::types::{Offset, TimestampMs};
+use crate::varint::Cursor;
 
 /// Bytes after the length field that any version of the format has: `RECORD_OVERHEAD_V0` in Kafka.
 const LENGTH_MIN: i32 = 14;
@@ -200,7 +201,21 @@ pub fn validate_with<'a>(
     limits: &Limits,
     decompressor: &mut Decompressor,
 ) -> Result<ValidBatch<'a>, Rejected> {
-    validate_each(records, limits, decompressor, |_| {})
+    validate_with_record_limit(records, limits, usize::MAX, decompressor)
+}
+
+/// Like [`validate_with`], with `max.decompressed.message.bytes`: the most bytes that one record of
+/// a compressed batch may have after its size field.
+///
+/// # Errors
+/// As [`validate_with`].
+pub fn validate_with_record_limit<'a>(
+    records: &'a [u8],
+    limits: &Limits,
+    record_bytes_max: usize,
+    decompressor: &mut Decompressor,
+) -> Result<ValidBatch<'a>, Rejected> {
+    validate_each(records, limits, record_bytes_max, decompressor, |_| {})
 }
 
 /// What the limits of a topic depend on, of a batch that is valid in every other respect. So one
@@ -234,7 +249,7 @@ pub fn inspect(
             timestamps = Some([lowest.min(record.timestamp), highest.max(record.timestamp)]);
         }
     };
-    let batch = validate_each(records, &limits, decompressor, note).ok()?;
+    let batch = validate_each(records, &limits, usize::MAX, decompressor, note).ok()?;
     let (codec, correction) = (batch.codec().ok()?, batch.correction());
     Some(Inspection { len, codec, decompressed_bytes_max, has_all_keys, timestamps, correction })
 }
@@ -252,10 +267,11 @@ impl Inspection {
     }
 }
 
-/// Like [`validate_with`], and shows each record to `visit`.
+/// Like [`validate_with_record_limit`], and shows each record to `visit`.
 fn validate_each<'a>(
     records: &'a [u8],
     limits: &Limits,
+    record_bytes_max: usize,
     decompressor: &mut Decompressor,
     visit: impl FnMut(&Record<'_>),
 ) -> Result<ValidBatch<'a>, Rejected> {
@@ -266,7 +282,12 @@ fn validate_each<'a>(
     let max_timestamp = decompressor
         .decompress_portable(codec, batch.payload(), limits.decompressed_bytes_max)
         .map_err(undecodable)
-        .and_then(|payload| check_records(&batch, payload, limits, visit));
+        .and_then(|payload| {
+            if codec != Codec::None && payload.len() > record_bytes_max {
+                check_record_sizes(payload, record_bytes_max)?;
+            }
+            check_records(&batch, payload, limits, visit)
+        });
     decompressor.clear();
     Ok(ValidBatch { view: batch, max_timestamp: max_timestamp? })
 }
@@ -358,6 +379,22 @@ fn check_header(batch: &BatchView<'_>) -> Result<(), Rejected> {
         return Ok(());
     };
     Err(Rejected::invalid(reason))
+}
+
+/// Stops at a malformed size, which [`check_records`] reports.
+#[cold]
+fn check_record_sizes(payload: &[u8], bytes_max: usize) -> Result<(), Rejected> {
+    let mut rest = Cursor::new(payload);
+    while let Ok(record) = rest.length().and_then(|size| rest.take(size)) {
+        if record.len() > bytes_max {
+            return Err(Rejected::invalid(format!(
+                "Invalid record size: {} bytes after decompression, and \
+                 max.decompressed.message.bytes is {bytes_max}.",
+                record.len()
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Walks the records, and returns the largest of their timestamps.

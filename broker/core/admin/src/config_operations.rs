@@ -6,6 +6,12 @@ pub(crate) const DELETE: i8 = 1;
 pub(crate) const APPEND: i8 = 2;
 pub(crate) const SUBTRACT: i8 = 3;
 
+/// Returns the message for an APPEND or SUBTRACT of a setting that is no list.
+pub(crate) fn not_a_list(operation: i8, key: &str) -> String {
+    let name = if operation == APPEND { "APPEND" } else { "SUBTRACT" };
+    format!("Can't {name} to key {key} because its type is not LIST.")
+}
+
 /// The list with `words` added behind, where they are missing, or taken out: as
 /// `ConfigurationControlManager` does, which leaves spaces where they are and adds an empty word
 /// too, for the check of the whole value to refuse.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ringlane_acl::{Operation, Resource};
 use ringlane_batch::PartitionIndex;
-use ringlane_config::{BrokerConfig, TopicConfig, check_commit, shards_max_refusal};
+use ringlane_config::{BrokerConfig, TopicConfig, check_commit, level_refusal};
 use ringlane_controller::{ClusterImage, CommandError, CreatedTopic, ManualAssignment, Outcome};
 use ringlane_wire::messages::create_topics::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfigs, CreatableTopicResult,
@@ -79,8 +79,11 @@ pub(crate) async fn ensure(
     topics: &[CreatableTopic<'_>],
 ) -> Result<(), String> {
     let settings = request.node.settings(&request.node.image());
-    let explain = |name: &str, (code, text): (ErrorCode, String)| {
-        format!("Creating {name} failed with {code:?}: {text}")
+    let explain = |name: &str, (code, text): (ErrorCode, String)| match code {
+        ErrorCode::TOPIC_AUTHORIZATION_FAILED => {
+            format!("Unauthorized to CREATE on topics {name}.")
+        }
+        _ => format!("Creating {name} failed with {code:?}: {text}"),
     };
     let wishes = topics.iter().map(|topic| {
         wish(request, &settings, topic, true).map_err(|error| explain(topic.name, error))
@@ -193,7 +196,7 @@ fn wish(
         let (keys, level) = (keys.map(String::as_str), image.metadata_level());
         TopicConfig::check_together(settings, &configs)
             .and_then(|()| check_commit(&after, keys.clone(), level))
-            .and_then(|()| shards_max_refusal(&after, keys, level).map_or(Ok(()), Err))
+            .and_then(|()| level_refusal(&after, keys, level).map_or(Ok(()), Err))
             .and_then(|()| node.check_topic(topic.name, false, &configs))
             .map_err(|text| (ErrorCode::INVALID_CONFIG, text))?;
     }

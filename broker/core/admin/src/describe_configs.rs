@@ -100,9 +100,21 @@ fn describe(request: &Request, resource: &DescribeConfigsResource) -> Described 
             );
             Err((ErrorCode::INVALID_REQUEST, text))
         }
-        GROUP => group_configs::entries(node, &image, name),
+        GROUP => {
+            let mut entries = group_configs::entries(node, &image, name)?;
+            let are_named = resource.configuration_keys.iter().flatten().next().is_some();
+            let shows_all = are_named || request.caller.is_ringlane();
+            entries.retain(|entry| shows_all || !group_configs::is_hidden(entry));
+            Ok(entries)
+        }
         BROKER_LOGGER => broker_loggers::entries(node, name),
-        CLIENT_METRICS => subscriptions::entries(&image, name),
+        CLIENT_METRICS => {
+            let mut entries = subscriptions::entries(&image, name)?;
+            // `ringlane client-metrics list` shows an unset key as null.
+            entries
+                .retain(|entry| entry.source != Source::Default || !request.caller.is_ringlane());
+            Ok(entries)
+        }
         other => Err((ErrorCode::INVALID_REQUEST, format!("Unsupported resource type: {other}"))),
     }
 }

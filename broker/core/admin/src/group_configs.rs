@@ -9,7 +9,7 @@ use ringlane_controller::{ClusterImage, RecordKind};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::incremental_alter_configs::{AlterConfigsResource, AlterableConfig};
 
-use crate::config_operations::{APPEND, DELETE, SET, SUBTRACT, altered_list};
+use crate::config_operations::{APPEND, DELETE, SET, SUBTRACT, altered_list, not_a_list};
 use crate::configs::{self, Entry, Source};
 use crate::node::{Mode, Node};
 use crate::request::Request;
@@ -21,6 +21,16 @@ const GROUPS_MAX: usize = 50_000;
 const TEXT_BYTES_MAX: usize = 8 << 10;
 /// An attempt fails only if a concurrent change of the same group has succeeded.
 const ATTEMPTS_MAX: usize = 32;
+
+/// Settings that Kafka describes only where a group sets them.
+const INTERNAL_KEYS: [&str; 6] = [
+    "consumer.assignor.offload.enable",
+    "share.assignor.offload.enable",
+    "streams.acceptable.recovery.lag",
+    "streams.assignor.offload.enable",
+    "streams.num.warmup.replicas",
+    "streams.task.offset.interval.ms",
+];
 
 type Failure = (ErrorCode, String);
 type Overrides = BTreeMap<String, String>;
@@ -49,6 +59,11 @@ pub(crate) fn entries(
         configs::entry_of(*setting, own.into_iter().chain(inherited).collect())
     };
     Ok(GroupSettings::SETTINGS.iter().map(entry).collect())
+}
+
+/// Returns whether Kafka leaves this setting out of a group's description.
+pub(crate) fn is_hidden(entry: &Entry) -> bool {
+    entry.source != Source::Group && INTERNAL_KEYS.contains(&entry.setting.name)
 }
 
 /// Makes all changes of `resource`, or none.
@@ -120,7 +135,8 @@ fn altered(
     }
     let mut short = GroupSettings::resolve(broker, &overrides).short_sessions();
     if let Some(kind) = short.find(|kind| overrides.keys().any(|key| key.starts_with(*kind))) {
-        let text = format!("{kind}.session.timeout.ms must be above {kind}.heartbeat.interval.ms");
+        let text =
+            format!("{kind}.session.timeout.ms must be greater than {kind}.heartbeat.interval.ms");
         return Err((ErrorCode::INVALID_CONFIG, text));
     }
     Ok(overrides)
@@ -138,7 +154,7 @@ fn new_value(
         (SET, Some(value)) => value.trim().to_owned(),
         (operation @ (APPEND | SUBTRACT), Some(words)) => {
             if !GroupSettings::SETTINGS.iter().any(|it| it.name == key && it.kind == Type::List) {
-                return Err(invalid(format!("{key} is not a list.")));
+                return Err(invalid(not_a_list(operation, key)));
             }
             // Kafka starts from the setting's default, not from the broker's value.
             let default = || GroupSettings::defaults(&BrokerConfig::defaults()).show(key);

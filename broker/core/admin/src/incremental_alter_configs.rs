@@ -6,7 +6,7 @@ use ringlane_acl::Operation;
 use ringlane_config::alterable::{Alterable, check_ignored, is_ignored_list};
 use ringlane_config::cordons;
 use ringlane_config::{
-    BrokerConfig, TopicConfig, Type, check_commit, check_page_cache_default, shards_max_refusal,
+    BrokerConfig, TopicConfig, Type, check_commit, check_page_cache_default, level_refusal,
 };
 use ringlane_controller::{
     BrokerId, ClusterImage, Command, CommandError, ConfigAlteration, ConfigChange, ConfigResource,
@@ -19,7 +19,7 @@ use ringlane_wire::messages::incremental_alter_configs::{
 };
 use serde_json::json;
 
-use crate::config_operations::{APPEND, SUBTRACT, altered_list};
+use crate::config_operations::{APPEND, SUBTRACT, altered_list, not_a_list};
 use crate::config_operations::{DELETE, SET};
 use crate::configs::{self, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
 use crate::errors;
@@ -174,7 +174,7 @@ fn alteration(
     let is_default = matches!(target, ConfigResource::Broker(_));
     let (keys, level) = (named.iter().copied(), image.metadata_level());
     check_commit(&after, keys.clone(), level)
-        .and_then(|()| shards_max_refusal(&after, keys, level).map_or(Ok(()), Err))
+        .and_then(|()| level_refusal(&after, keys, level).map_or(Ok(()), Err))
         .and_then(|()| match is_default && !after.durable && named.contains("ringlane.durable") {
             true => check_page_cache_default(image),
             false => Ok(()),
@@ -295,8 +295,7 @@ fn change(
         }
         (operation @ (APPEND | SUBTRACT), Some(words)) => {
             if !is_list(&key) {
-                let text = format!("Config value append is not allowed for config key: {key}");
-                return Err((ErrorCode::INVALID_CONFIG, text));
+                return Err((ErrorCode::INVALID_CONFIG, not_a_list(operation, &key)));
             }
             let value = altered_list(&current_value(target, &key, image), operation, words);
             check(target, &key, &value, settings)?;
@@ -372,7 +371,7 @@ fn check_of_broker(
         Alterable::Ignored(_) => check_ignored(key, value, is_for_all_brokers).err(),
         Alterable::ReadOnly => {
             // KIP-226: read-only settings are changed in the file, with a restart.
-            let text = format!("Cannot update these configs dynamically: Set({key})");
+            let text = format!("Cannot update these configs dynamically: [{key}]");
             return Err((ErrorCode::INVALID_REQUEST, text));
         }
         Alterable::Refused(reason) => {

@@ -17,5 +17,6 @@ pub use instances::{Instances, Refused};
 pub use otlp::{PushError, read_matching};
 pub use otlp::{Unreadable, Value, read};
 pub use subscription::{
-    ClientFacts, KEYS, Subscription, Wanted, check, stored_key, subscriptions_in, wanted,
+    ClientFacts, KEYS, Subscription, Wanted, check, definition, stored_key, subscriptions_in,
+    wanted,
 };

@@ -7,7 +7,7 @@ use std::time::Duration;
 use regex::Regex;
 use ringlane_wire::Uuid;
 
-use ringlane_config::stored_names;
+use ringlane_config::{Type, stored_names};
 
 const KIND: &str = "ringlane.client.metrics";
 
@@ -55,6 +55,15 @@ fn pattern(text: &str) -> Result<(usize, Regex), String> {
     let place = FACTS.iter().position(|fact| *fact == name.trim()).ok_or_else(illegal)?;
     let pattern = ringlane_config::pattern::compile(pattern.trim()).ok_or_else(illegal)?;
     Ok((place, pattern))
+}
+
+/// Returns the type and the default of one of [`KEYS`].
+#[doc(hidden)]
+pub fn definition(key: &str) -> (Type, String) {
+    match key {
+        INTERVAL_MS => (Type::Int, INTERVAL_MS_DEFAULT.to_string()),
+        _ => (Type::List, String::new()),
+    }
 }
 
 /// Checks a setting of a subscription.

@@ -8,12 +8,10 @@ use super::broker::BrokerConfig;
 use super::connections::listener_limit;
 use super::kafka_only::KafkaOnly;
 use super::other_keys::reason_without_effect;
-use super::topic::{LIMIT_PER_BATCH, RECORD_BYTES_MAX};
 use super::value::Type;
 use super::{security, stored_names};
 
 const LISTENER_PREFIX: &str = "listener.name.";
-const RECORD_LIMIT: &str = "max.decompressed.message.bytes";
 const UNKNOWN: &str = "neither Ringlane nor Kafka has such a broker setting";
 
 /// What setting a key on a running broker does.
@@ -56,7 +54,7 @@ impl Alterable {
     pub fn warning(key: &str) -> Option<&'static str> {
         let Self::Ignored(row) = Self::of(key) else { return None };
         let reason = row.and_then(|row| reason_without_effect(row.name));
-        Some(reason.unwrap_or(if key == RECORD_LIMIT { LIMIT_PER_BATCH } else { UNKNOWN }))
+        Some(reason.unwrap_or(UNKNOWN))
     }
 }
 
@@ -77,10 +75,6 @@ pub fn check_ignored(key: &str, value: &str, is_for_all_brokers: bool) -> Result
         security::is_security_key(key) || (name != key && name != "num.network.threads");
     if is_per_broker && is_for_all_brokers {
         return Err("it is set for one broker at a time".into());
-    }
-    // A lower limit would not protect anyone.
-    if key == RECORD_LIMIT && value.parse() != Ok(RECORD_BYTES_MAX) {
-        return Err(format!("must be {RECORD_BYTES_MAX}: {LIMIT_PER_BATCH}"));
     }
     KafkaOnly::find(name).map_or(Ok(()), |row| row.check(value))
 }
@@ -122,7 +116,6 @@ mod tests {
             ("num.io.threads", "16", "2147483648"),
             ("log.preallocate", "TRUE", "yes"),
             ("sasl.kerberos.ticket.renew.jitter", "0.1", "little"),
-            (RECORD_LIMIT, "2147483639", "1000"),
         ] {
             assert_eq!(check_ignored(key, valid, false), Ok(()), "{key}");
             assert!(check_ignored(key, invalid, false).is_err(), "{key}");

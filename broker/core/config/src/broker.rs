@@ -1,7 +1,6 @@
 //! The broker's settings: Kafka's names, meanings and defaults (`server.properties`), and ours under `ringlane.`.
 
-use std::net::SocketAddr;
-use std::path::PathBuf;
+mod derived;
 
 use ringlane_batch::TimestampType;
 use ringlane_properties::Properties;
@@ -22,6 +21,7 @@ use super::policy::{
 };
 use super::security;
 use super::table::settings;
+use super::topic::RECORD_BYTES_MAX;
 use super::value::{Endpoints, above_zero, any, not_empty, security_protocol, within};
 use super::write_once::DriveSpeed;
 
@@ -142,6 +142,10 @@ settings! {
          all.";
     dynamic message_max_bytes: i32 = 1_048_588, "message.max.bytes", within(0, i32::MAX),
         "Maximum size of a record batch, after compression.";
+    dynamic max_decompressed_message_bytes: i32 = RECORD_BYTES_MAX,
+        "max.decompressed.message.bytes", within(1, RECORD_BYTES_MAX),
+        "Maximum size of one record of a compressed batch, after decompression. It applies to \
+         produces, not to stored records.";
     dynamic log_segment_bytes: i32 = 1024 * MIB, "log.segment.bytes", within(14, i32::MAX),
         "Size at which the log rolls to a new segment.";
     dynamic log_roll_ms: i64 = 604_800_000, "log.roll.ms", within(1, i64::MAX),
@@ -357,6 +361,9 @@ settings! {
     fixed rest_listener: String = String::new(), "ringlane.rest.listener", http::listener,
         "Address of the REST proxy, such as 127.0.0.1:8082, or :8082 for all interfaces. With \
          https:// in front, it uses the ssl.* settings. Empty disables it.";
+    fixed webhook_listener: String = String::new(), "ringlane.webhook.listener", http::listener,
+        "Address that serves only webhook endpoints, for senders on the internet, such as \
+         https://:8443. It works without the REST proxy. Empty disables it.";
     fixed rest_body_max_bytes: i32 = 8 * MIB, "ringlane.rest.body.max.bytes", within(1024, 256 * MIB),
         "The longest body of a produce request to the REST proxy, or the longest record in a \
          stream. A longer one gets 413.";
@@ -732,60 +739,6 @@ settings! {
          at the number of replicas.";
     fixed offset_metadata_max_bytes: i32 = 4096, "offset.metadata.max.bytes", within(0, i32::MAX),
         "Maximum size of the metadata string in an offset commit.";
-}
-
-impl BrokerConfig {
-    /// The directories of `log.dirs`, in its order.
-    pub fn log_directories(&self) -> Vec<PathBuf> {
-        self.log_dirs.split(',').map(|path| PathBuf::from(path.trim())).collect()
-    }
-
-    /// The address of the page for Prometheus.
-    pub fn metrics_address(&self) -> Option<SocketAddr> {
-        http::parse_address(&self.metrics_listener)
-    }
-
-    /// The directory of the controller's data.
-    pub fn metadata_directory(&self) -> PathBuf {
-        match self.metadata_log_dir.as_str() {
-            "" => self.log_directories().swap_remove(0),
-            path => PathBuf::from(path),
-        }
-    }
-
-    /// The security settings of a listener: `listener.name.NAME.KEY` replaces `KEY`.
-    pub fn listener_properties(&self, listener: &str) -> Properties {
-        self.security.with_overrides(&format!("listener.name.{}.", listener.to_ascii_lowercase()))
-    }
-
-    /// Like [`Self::listener_properties`], and `listener.name.NAME.MECHANISM.KEY` replaces both.
-    pub fn mechanism_properties(&self, listener: &str, mechanism: &str) -> Properties {
-        let prefix = format!("listener.name.{listener}.{mechanism}.").to_ascii_lowercase();
-        self.listener_properties(listener).with_overrides(&prefix)
-    }
-
-    /// Whether ACLs are enforced.
-    pub fn has_authorizer(&self) -> bool {
-        let class = self.security.get("authorizer.class.name");
-        class.is_some_and(|class| security::AUTHORIZERS.contains(&class))
-    }
-
-    /// The principals of `super.users`, each as `TYPE:NAME`.
-    pub fn super_users(&self) -> Vec<&str> {
-        security::principals(self.security.get("super.users").unwrap_or_default()).collect()
-    }
-
-    /// The value of `allow.everyone.if.no.acl.found`.
-    pub fn allows_everyone_if_no_acl_found(&self) -> bool {
-        self.security.boolean("allow.everyone.if.no.acl.found") == Ok(Some(true))
-    }
-
-    /// Whether this node serves a listener with TLS or SASL.
-    pub fn has_secured_listener(&self) -> bool {
-        let served = self.served_listeners().into_iter().map(|served| served.endpoint.name);
-        let dialed = self.controller_listeners().map(str::to_owned);
-        served.chain(dialed).any(|name| self.security_protocol(&name).is_secured())
-    }
 }
 
 /// An address or nothing: a check for the rows of a settings table.

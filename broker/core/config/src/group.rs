@@ -10,7 +10,7 @@ use ringlane_controller::{ClusterImage, RecordChange, RecordKind, RecordValue};
 use super::broker::BrokerConfig;
 use super::group_values::{
     CONSUMER_ASSIGNORS, OffsetReset, SHARE_ASSIGNORS, STREAMS_ASSIGNORS, Words, client_tags,
-    dead_letter_topic, one_of, topic_names,
+    dead_letter_topic, one_of, task_assignor, topic_names,
 };
 use super::table::settings;
 use super::value::{any, within};
@@ -125,7 +125,7 @@ settings! {
         "The changelog lag below which a member regards a task as caught up. It is sent to \
          members.";
     dynamic streams_assignor_name: String = "sticky".into(),
-        "streams.assignor.name", one_of(STREAMS_ASSIGNORS),
+        "streams.assignor.name", task_assignor,
         "The task assignor of a streams group.";
 }
 
@@ -184,15 +184,24 @@ impl GroupSettings {
     /// Checks a value that an administrator sets.
     #[doc(hidden)]
     pub fn check(broker: &BrokerConfig, key: &str, value: &str) -> Result<(), String> {
-        let problem = match Self::defaults(broker).set(key, value) {
+        let invalid = |problem| format!("Invalid value {value} for configuration {key}: {problem}");
+        match Self::defaults(broker).set(key, value) {
             Err(None) => return Err(format!("Unknown group config name: {key}")),
-            Err(problem) => problem,
-            Ok(()) => violated_bound(broker, key, value).map(|bound| {
-                format!("it is beyond the broker's {}, which is {}", bound.key, bound.value)
-            }),
+            Err(Some(problem)) => return Err(invalid(problem)),
+            Ok(()) => {}
+        }
+        // Not in the table's check, because earlier releases stored such lists.
+        let has_empty_tag = !value.is_empty() && value.split(',').any(|tag| tag.trim().is_empty());
+        if key == "streams.rack.aware.assignment.tags" && has_empty_tag {
+            return Err(invalid("must not list an empty tag".into()));
+        }
+        let Some(violated) = violated_bound(broker, key, value) else { return Ok(()) };
+        let allowed = match ["min", "max"].map(|side| bound(broker, key, side).map(|it| it.value)) {
+            [Some(min), Some(max)] => format!("in the range {min} to {max} inclusive"),
+            [Some(min), None] => format!("greater than or equal to {min}"),
+            [None, _] => format!("less than or equal to {}", violated.value),
         };
-        let message = |problem| format!("Invalid value {value} for configuration {key}: {problem}");
-        problem.map(message).map_or(Ok(()), Err)
+        Err(format!("{key} must be {allowed}. The broker's {} sets that limit.", violated.key))
     }
 
     /// Returns the group types whose sessions would expire between two heartbeats.
@@ -214,15 +223,17 @@ struct Bound {
     value: i64,
 }
 
+/// `side` is `min` or `max`.
+fn bound(broker: &BrokerConfig, key: &str, side: &str) -> Option<Bound> {
+    let (kind, name) = key.split_once('.')?;
+    let key = format!("group.{kind}.{side}.{}", name.trim_start_matches("num."));
+    Some(Bound { value: broker.show(&key)?.parse().ok()?, key })
+}
+
 fn violated_bound(broker: &BrokerConfig, key: &str, value: &str) -> Option<Bound> {
     let value: i64 = value.parse().ok()?;
-    let (kind, name) = key.split_once('.')?;
-    let bound = |side: &str| {
-        let key = format!("group.{kind}.{side}.{}", name.trim_start_matches("num."));
-        Some(Bound { value: broker.show(&key)?.parse().ok()?, key })
-    };
-    let min = bound("min").filter(|min| value < min.value);
-    min.or_else(|| bound("max").filter(|max| value > max.value))
+    let min = bound(broker, key, "min").filter(|min| value < min.value);
+    min.or_else(|| bound(broker, key, "max").filter(|max| value > max.value))
 }
 
 /// Replaces class names of assignors with short names, and returns warnings. These are not errors,
@@ -277,6 +288,15 @@ mod tests {
             let settings = GroupSettings::resolve(&broker, &[(key.into(), value.into())].into());
             assert_eq!(settings.show(key).as_deref(), Some(bound));
         }
+    }
+
+    #[test]
+    fn an_empty_tag_is_rejected_when_set_and_skipped_when_stored() {
+        let (broker, key) = (BrokerConfig::defaults(), "streams.rack.aware.assignment.tags");
+        let check = |value| GroupSettings::check(&broker, key, value).is_ok();
+        assert_eq!(["", "zone,rack", "zone,,rack"].map(check), [true, true, false]);
+        let stored = GroupSettings::resolve(&broker, &[(key.into(), "zone,,rack".into())].into());
+        assert_eq!(stored.show(key).as_deref(), Some("zone,rack"));
     }
 
     #[test]

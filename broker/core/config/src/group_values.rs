@@ -101,6 +101,11 @@ pub(super) fn one_of(allowed: &'static [&'static str]) -> impl Fn(&str) -> Resul
     }
 }
 
+pub(super) fn task_assignor(name: &str) -> Result<(), String> {
+    one_of(STREAMS_ASSIGNORS)(name)
+        .map_err(|allowed| format!("'{name}' is not a registered task assignor; it {allowed}"))
+}
+
 pub(super) fn migration_policy(policy: &str) -> Result<(), String> {
     one_of(&["bidirectional", "upgrade", "downgrade", "disabled"])(&policy.to_ascii_lowercase())
 }

@@ -27,6 +27,7 @@ pub mod http;
 mod implied;
 #[doc(hidden)]
 pub mod kafka_only;
+mod level_refusal;
 mod listeners;
 mod load;
 #[doc(hidden)]
@@ -43,7 +44,6 @@ pub mod proxies;
 #[doc(hidden)]
 pub mod schemas;
 mod security;
-mod shards_max;
 #[doc(hidden)]
 pub mod stored_names;
 pub(crate) mod table;
@@ -65,6 +65,8 @@ pub use environment::{Environment, FROM_ENV};
 pub use error::ConfigError;
 pub use group::GroupSettings;
 pub use group_values::{OffsetReset, Words};
+#[doc(hidden)]
+pub use level_refusal::level_refusal;
 pub use listeners::Served;
 pub use load::{Loaded, load, load_with_environment};
 pub use policy::{CleanupPolicy, CompressionType, RACK_AWARE_SELECTOR, ThrottledReplicas};
@@ -72,8 +74,6 @@ pub use schemas::SubjectStrategy;
 #[doc(hidden)]
 pub use security::security_setting;
 pub use security::{SECURITY_SETTINGS, SecuritySetting};
-#[doc(hidden)]
-pub use shards_max::shards_max_refusal;
 pub use table::Setting;
 pub use tiering::store_config;
 #[doc(hidden)]

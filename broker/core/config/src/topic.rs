@@ -1,7 +1,6 @@
 //! A topic's settings: each defaults to the broker's setting of the same meaning.
 
 use std::collections::BTreeMap;
-use std::fmt::Display;
 
 use ringlane_batch::{Codec, Compression, TimestampType};
 
@@ -143,9 +142,10 @@ settings! {
     dynamic registry_protected: bool = false, "ringlane.registry.protected", any,
         "Only for _schemas, where the registry sets it: clients cannot write to the topic or \
          delete it. An explicit false allows both, and makes the registry read-only.";
-    dynamic max_decompressed_message_bytes: i32 = RECORD_BYTES_MAX,
-        "max.decompressed.message.bytes", only(RECORD_BYTES_MAX, LIMIT_PER_BATCH),
-        "The largest record after decompression. Only the default is accepted.";
+    dynamic max_decompressed_message_bytes: i32 = broker.max_decompressed_message_bytes,
+        "max.decompressed.message.bytes", within(1, RECORD_BYTES_MAX),
+        "Maximum size of one record of a compressed batch, after decompression. It applies to \
+         produces, not to stored records.";
     dynamic message_format_version: String = "3.0-IV1".into(),
         "message.format.version", format_v2,
         "From Kafka before 4.0. Any version from 0.11.0 on: they all mean record format 2.";
@@ -163,8 +163,6 @@ pub(super) const NOT_PREALLOCATED: &str = "segment files are not preallocated";
 
 /// Kafka's default of `max.decompressed.message.bytes`: the largest array of a JVM.
 pub(super) const RECORD_BYTES_MAX: i32 = i32::MAX - 8;
-pub(super) const LIMIT_PER_BATCH: &str =
-    "Ringlane limits the decompressed size of batches, not of records";
 
 /// Settings that Kafka hides, or removed in 4.0. They are described only where a topic sets them,
 /// so that a tool that copies all settings to Kafka does not fail.
@@ -174,16 +172,6 @@ pub const HIDDEN_TOPIC_KEYS: [&str; 4] = [
     "message.downconversion.enable",
     "message.timestamp.difference.max.ms",
 ];
-
-/// Accepts a setting of a missing feature at the one value that matches Ringlane's behaviour.
-fn only<T: PartialEq + Display>(
-    allowed: T,
-    reason: &'static str,
-) -> impl Fn(&T) -> Result<(), String> {
-    move |value| {
-        if *value == allowed { Ok(()) } else { Err(format!("must be {allowed}: {reason}")) }
-    }
-}
 
 /// Accepts the Kafka versions that write record format 2, such as `2.8-IV1`.
 fn format_v2(version: &str) -> Result<(), String> {
@@ -307,14 +295,12 @@ mod tests {
     #[test]
     fn kafkas_defaults_are_accepted_and_unsupported_values_refused_with_a_reason() {
         let broker = BrokerConfig::defaults();
-        for (key, default, other) in [
-            ("max.decompressed.message.bytes", "2147483639", "1"),
-            ("message.format.version", "2.8-IV1", "0.10.2"),
-        ] {
-            assert_eq!(TopicConfig::check(key, default, &broker), Ok(()));
-            let reason = TopicConfig::check(key, other, &broker).expect_err(key);
-            assert!(reason.contains(": Ringlane "), "{reason}");
-        }
+        assert_eq!(TopicConfig::check("message.format.version", "2.8-IV1", &broker), Ok(()));
+        let reason = TopicConfig::check("message.format.version", "0.10.2", &broker).unwrap_err();
+        assert!(reason.contains(": Ringlane "), "{reason}");
+        let limit = |value| TopicConfig::check("max.decompressed.message.bytes", value, &broker);
+        let accepted = ["0", "1", "2147483639", "2147483640"].map(|value| limit(value).is_ok());
+        assert_eq!(accepted, [false, true, true, false]);
     }
 
     #[test]

@@ -102,7 +102,8 @@ async fn store(request: &Request, changes: Vec<ConfigChange>) -> Fate {
 
 fn ip_changes(named: &Named, entry: &EntryData) -> Result<Option<RecordChange>, String> {
     if named.len() > 1 {
-        return Err("An ip entity cannot be combined with a user or a client-id.".to_owned());
+        let text = "Invalid quota entity combination: an ip has no user and no client-id.";
+        return Err(text.to_owned());
     }
     let mut change = None;
     for op in &entry.ops {

@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use ringlane_batch::PartitionIndex;
 use ringlane_reactor::ShardId;
+use ringlane_sorted::SortedMap;
 use ringlane_storage::can_have_copy;
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::alter_replica_log_dirs::{
@@ -25,22 +26,25 @@ use crate::shard::{CONTROLLER_SHARD, Shard};
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: AlterReplicaLogDirsRequest = request.decode()?;
-    let (mut results, mut is_any_accepted) = (Vec::new(), false);
+    let (mut results, mut is_any_accepted) = (SortedMap::<_, Vec<_>>::new(), false);
     for dir in &message.dirs {
         for topic in &dir.topics {
-            let mut partitions = Vec::with_capacity(topic.partitions.len());
+            let partitions = results.entry(topic.name).or_default();
             for &partition_index in &topic.partitions {
                 let log = (topic.name, partition_index);
                 let error_code = alter_audited(&request, dir.path, log, false).await;
                 is_any_accepted |= error_code.is_none();
                 partitions.push(AlterReplicaLogDirPartitionResult { partition_index, error_code });
             }
-            results.push(AlterReplicaLogDirTopicResult { topic_name: topic.name, partitions });
         }
     }
     if is_any_accepted {
         save(&request.shard).await;
     }
+    let results = results
+        .into_iter()
+        .map(|(topic_name, partitions)| AlterReplicaLogDirTopicResult { topic_name, partitions })
+        .collect();
     request.answer(&AlterReplicaLogDirsResponse { results, ..Default::default() })
 }
 

@@ -99,7 +99,8 @@ fn filter(components: &[ComponentData]) -> Result<Filter, (ErrorCode, String)> {
         }
     }
     if filter.contains_key(IP) && filter.len() > 1 {
-        return invalid("A filter for ip has no user and no client-id.".to_owned());
+        let text = "Invalid entity filter component combination: an ip has no user or client-id.";
+        return invalid(text.to_owned());
     }
     Ok(filter)
 }

@@ -57,7 +57,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
             Some(_) => ErrorCode::NONE,
             None => ErrorCode::NOT_LEADER_OR_FOLLOWER,
         },
-        error_message: None,
+        error_message: Some(""),
         leader_id: state.active.map_or(-1, |active| active.0),
         leader_epoch: i32::try_from(state.term).unwrap_or(i32::MAX),
         high_watermark: end(state.committed),
@@ -67,7 +67,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
     let nodes = state.members.iter().filter(|_| has_directories).map(node);
     request.answer(&DescribeQuorumResponse {
         error_code: ErrorCode::NONE,
-        error_message: None,
+        error_message: Some(""),
         topics: vec![TopicData { topic_name: METADATA_TOPIC, partitions: vec![partition] }],
         nodes: nodes.collect(),
     })

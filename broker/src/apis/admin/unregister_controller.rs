@@ -30,8 +30,14 @@ async fn unregister(request: &Request, node: i32) -> Result<(), (ErrorCode, Stri
         let text = format!("This needs {}; finish the upgrade first.", MetadataLevel::V3);
         return Err((ErrorCode::UNSUPPORTED_VERSION, text));
     }
-    if !quorum::state(shard).await.members.iter().any(|known| known.member.node == node) {
-        return Err(errors::with_message(ErrorCode::CONTROLLER_ID_NOT_REGISTERED));
+    let quorum = quorum::state(shard).await;
+    if !quorum.members.iter().any(|known| known.member.node == node) {
+        let text = format!("Controller ID {node} is not currently registered.");
+        return Err((ErrorCode::CONTROLLER_ID_NOT_REGISTERED, text));
+    }
+    if quorum.active.is_some_and(|active| active.0 == node) {
+        let text = "Controller cannot unregister itself while it is active.";
+        return Err((ErrorCode::INVALID_REQUEST, text.to_owned()));
     }
     let job = move |shard: &Rc<Shard>| {
         let controller = shard.controller().clone();

@@ -51,7 +51,8 @@ async fn update(request: &Request, message: &UpdateFeaturesRequest<'_>) -> Fate 
         return (error_code, Some(error_code.message().to_owned()));
     }
     let shard = &request.shard;
-    let updates = message.feature_updates.iter();
+    // An earlier release does not advertise every fixed feature, and would refuse to run with it.
+    let updates = message.feature_updates.iter().filter(|it| !features::is_fixed(it.feature));
     let levels: BTreeMap<String, i16> =
         updates.map(|update| (update.feature.to_owned(), update.max_version_level)).collect();
     let nodes = node_features(shard).await;
@@ -134,6 +135,9 @@ fn check_cluster(
     update: &FeatureUpdateKey,
 ) -> Result<(), String> {
     let level = update.max_version_level;
+    if features::is_fixed(update.feature) {
+        return Ok(());
+    }
     if update.feature == MetadataLevel::FEATURE {
         let current = image.metadata_level().0;
         if level < current {
@@ -171,6 +175,20 @@ fn show(levels: &RangeInclusive<i16>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn eligible_leader_replicas_can_be_switched_on_but_not_off() {
+        let image = ClusterImage::default();
+        let update = |max_version_level, upgrade_type| {
+            let feature = "eligible.leader.replicas.version";
+            let update =
+                FeatureUpdateKey { feature, max_version_level, upgrade_type, ..Default::default() };
+            check(&image, 1, &update)
+        };
+        assert_eq!(update(1, UPGRADE), Ok(()));
+        let refusal = "Local controller 1 only supports versions 1";
+        assert_eq!(update(0, UNSAFE_DOWNGRADE), Err(refusal.to_owned()));
+    }
 
     #[test]
     fn version_0_downgrades_with_allow_downgrade() {

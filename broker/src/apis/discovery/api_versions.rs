@@ -85,7 +85,11 @@ pub(crate) fn unsupported(correlation_id: i32) -> Result<Vec<Bytes>, EncodeError
 fn served(request: &Request) -> Vec<ApiVersion> {
     // Other clients have no use for Ringlane's own API, and may reject a key that they don't know.
     let is_own = request.peer.software.borrow().is_ringlane();
-    let keys = TABLE.iter().map(|api| api.key).filter(|key| is_own || *key != ApiKey::Manage);
+    // A controller listener has no brokers to name, and a client would wait for them for ever.
+    // Without Metadata, it fails at once, as it does with Kafka.
+    let is_controllers = request.shard.config.is_controller_listener(&request.listener);
+    let is_hidden = |key| key == ApiKey::Manage || (key == ApiKey::Metadata && is_controllers);
+    let keys = TABLE.iter().map(|api| api.key).filter(|key| is_own || !is_hidden(*key));
     keys.filter(|key| listeners::serves(&request.shard, &request.peer, *key)).map(row).collect()
 }
 

@@ -73,6 +73,11 @@ pub(crate) async fn handle(request: Request) -> Handled {
             && request.peer.software.borrow().is_librdkafka()
     };
     let brokers = nodes::all(&image, &request.listener, is_kept);
+    if request.version == 0 {
+        let listed = SortedSet::from_iter(brokers.iter().map(|node| node.id));
+        let partitions = topics.iter_mut().flat_map(|topic| &mut topic.partitions);
+        partitions.for_each(|partition| drop_unlisted(partition, &listed));
+    }
     let brokers = brokers.into_iter().map(|node| MetadataResponseBroker {
         node_id: node.id,
         host: &node.endpoint.host,
@@ -94,6 +99,16 @@ pub(crate) async fn handle(request: Request) -> Handled {
         return Box::pin(large_metadata::respond(&request, response)).await;
     }
     request.answer(&response)
+}
+
+/// Clients of version 0 expect an address for every replica.
+fn drop_unlisted(partition: &mut MetadataResponsePartition, listed: &SortedSet<i32>) {
+    let count = partition.replica_nodes.len();
+    partition.replica_nodes.retain(|id| listed.contains(id));
+    partition.isr_nodes.retain(|id| listed.contains(id));
+    if partition.error_code.is_none() && partition.replica_nodes.len() < count {
+        partition.error_code = ErrorCode::REPLICA_NOT_AVAILABLE;
+    }
 }
 
 /// Returns the ids of the topics that are asked for, or `None` if it may be all.

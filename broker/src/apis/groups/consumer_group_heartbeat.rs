@@ -45,7 +45,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
         }),
         Err(error) => request.answer(&ConsumerGroupHeartbeatResponse {
             error_code: error.code,
-            error_message: Some(&error.message),
+            error_message: error.detail(),
             ..Default::default()
         }),
     }

@@ -6,24 +6,24 @@ use ringlane_wire::messages::describe_groups::{
 };
 
 use crate::apis::{Handled, Request, groups};
-use crate::group::{self, Effects};
+use crate::group::{self, Effects, Error};
 use crate::security::{Operation, Resource};
 
-type Found = Result<Option<group::DescribedGroup>, ErrorCode>;
+type Found = Result<group::DescribedGroup, Error>;
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: DescribeGroupsRequest = request.decode()?;
     let mut found: Vec<Found> = Vec::with_capacity(message.groups.len());
     for group_id in &message.groups {
         if let Err(error_code) = request.require(Operation::Describe, Resource::group(group_id)) {
-            found.push(Err(error_code));
+            found.push(Err(error_code.into()));
             continue;
         }
         let name = (*group_id).to_owned();
         let described = groups::with(&request.shard, group_id, move |groups, _| {
-            (groups.describe(&name), Effects::default())
+            (groups.describe(&name).ok_or_else(|| Error::not_found(&name)), Effects::default())
         });
-        found.push(described.await);
+        found.push(described.await.unwrap_or_else(|error_code| Err(error_code.into())));
     }
     let groups = message.groups.iter().zip(&found);
     let wants_operations = message.include_authorized_operations;
@@ -40,7 +40,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
 
 fn describe<'a>(version: i16, group_id: &'a str, found: &'a Found) -> DescribedGroup<'a> {
     match found {
-        Ok(Some(group)) => DescribedGroup {
+        Ok(group) => DescribedGroup {
             group_id,
             group_state: group.state.as_str(),
             protocol_type: &group.protocol_type,
@@ -48,18 +48,18 @@ fn describe<'a>(version: i16, group_id: &'a str, found: &'a Found) -> DescribedG
             members: group.members.iter().map(member).collect(),
             ..Default::default()
         },
+        Err(error) if error.code != ErrorCode::GROUP_ID_NOT_FOUND => {
+            DescribedGroup { error_code: error.code, group_id, ..Default::default() }
+        }
         // KIP-1043: version 6 says that there is none; before, such a group is dead.
-        Ok(None) if version >= 6 => DescribedGroup {
-            error_code: ErrorCode::GROUP_ID_NOT_FOUND,
-            error_message: Some("The group id does not exist."),
+        Err(error) if version >= 6 => DescribedGroup {
+            error_code: error.code,
+            error_message: error.detail(),
             group_id,
             group_state: "Dead",
             ..Default::default()
         },
-        Ok(None) => DescribedGroup { group_id, group_state: "Dead", ..Default::default() },
-        Err(error_code) => {
-            DescribedGroup { error_code: *error_code, group_id, ..Default::default() }
-        }
+        Err(_) => DescribedGroup { group_id, group_state: "Dead", ..Default::default() },
     }
 }
 

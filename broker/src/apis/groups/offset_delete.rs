@@ -41,6 +41,9 @@ async fn delete_valid(
     message: &OffsetDeleteRequest<'_>,
 ) -> Result<Vec<ErrorCode>, ErrorCode> {
     request.require(Operation::Delete, Resource::group(message.group_id))?;
+    if message.group_id.is_empty() {
+        return Err(ErrorCode::INVALID_GROUP_ID);
+    }
     let image = request.shard.image.current();
     let named = message.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(|partition| (topic.name, partition.partition_index))

@@ -145,6 +145,10 @@ async fn fetch_authorized(
         let authorized = request.require(Operation::Describe, Resource::topic(&topic.name));
         topic.error_code = authorized.err().unwrap_or(ErrorCode::NONE);
     }
+    if let Some(wanted) = &mut wanted {
+        // Kafka responds with the topics that it has refused last.
+        wanted.sort_by_key(|topic| !topic.error_code.is_none());
+    }
     let are_named = wanted.is_some();
     let mut fetched = fetch(&request.shard, group_id, member, wanted, require_stable).await;
     let is_visible = |name: &str| request.is_allowed(Operation::Describe, Resource::topic(name));

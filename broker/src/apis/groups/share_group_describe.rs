@@ -32,7 +32,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
         Err(error) => DescribedGroup {
             group_id,
             error_code: error.code,
-            error_message: Some(&error.message),
+            error_message: error.detail(),
             ..Default::default()
         },
     });

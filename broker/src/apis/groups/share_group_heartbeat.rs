@@ -40,7 +40,7 @@ async fn respond(request: Request) -> Handled {
         }),
         Err(error) => request.answer(&ShareGroupHeartbeatResponse {
             error_code: error.code,
-            error_message: Some(&error.message),
+            error_message: error.detail(),
             ..Default::default()
         }),
     }

@@ -19,7 +19,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
         Ok(response) => request.answer(&response.to_wire(message.member_id)),
         Err(error) => request.answer(&StreamsGroupHeartbeatResponse {
             error_code: error.code,
-            error_message: Some(&error.message),
+            error_message: error.detail(),
             ..Default::default()
         }),
     }
@@ -75,7 +75,7 @@ async fn create_missing_topics(request: &Request, response: &mut Response) {
     let topics = Vec::from_iter(topics);
     if let Err(cause) = ringlane_admin::ensure_topics(delegated::lend(request), &topics).await {
         let status = response.statuses.entry(Status::MissingInternalTopics).or_default();
-        status.push(' ');
+        status.push_str("; ");
         status.extend(cause.chars().take(1000));
     }
 }

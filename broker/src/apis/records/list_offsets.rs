@@ -33,12 +33,16 @@ const LATEST_TIERED: i64 = -5;
 /// KIP-1023: the offset after that.
 const EARLIEST_PENDING_UPLOAD: i64 = -6;
 
+/// The replica id of tools that compare replicas. Any replica responds, up to its log end.
+const DEBUGGING_REPLICA: i32 = -2;
+
 const REMOTE_SEARCHES_AT_ONCE: usize = 8;
 
 struct Work {
     key: PartitionKey,
     asked: ListOffsetsPartition,
     read_committed: bool,
+    is_debugging: bool,
 }
 
 pub(crate) async fn handle(request: Request) -> Handled {
@@ -63,6 +67,7 @@ fn locate_all(
     image: &ClusterImage,
 ) -> Vec<PartitionResult<(ShardId, Work)>> {
     let read_committed = message.isolation_level == 1;
+    let is_debugging = message.replica_id == DEBUGGING_REPLICA;
     let all = (message.topics.iter())
         .flat_map(|topic| topic.partitions.iter().map(|asked| (topic.name, asked)));
     let mut times_asked = SortedMap::new();
@@ -77,8 +82,9 @@ fn locate_all(
         if !is_known(asked.timestamp, request.version) {
             return Err(ErrorCode::UNSUPPORTED_VERSION);
         }
-        let (owner, key) = topics::locate(&request.shard, image, topic, asked.partition_index)?;
-        Ok((owner, Work { key, asked: asked.clone(), read_committed }))
+        let (owner, key) =
+            topics::locate_replica(&request.shard, image, topic, asked.partition_index)?;
+        Ok((owner, Work { key, asked: asked.clone(), read_committed, is_debugging }))
     });
     works.collect()
 }
@@ -153,15 +159,19 @@ async fn search_tiers(
 }
 
 async fn look_up(shard: &Shard, work: &Work) -> PartitionResult<Option<TimestampedOffset>> {
-    let partition = topics::led(shard, work.key, work.asked.current_leader_epoch)?;
+    let find = if work.is_debugging { topics::held } else { topics::led };
+    let partition = find(shard, work.key, work.asked.current_leader_epoch)?;
     let timestamp = work.asked.timestamp;
     // No consumer learns of an offset that it may not read.
-    let visible = if work.read_committed {
+    let visible = if work.is_debugging {
+        partition.log_end()
+    } else if work.read_committed {
         partition.last_stable_offset().offset()
     } else {
         partition.high_watermark().offset()
     };
-    if partition.is_undecided() && !matches!(timestamp, EARLIEST | EARLIEST_LOCAL) {
+    let needs_commit = !work.is_debugging && !matches!(timestamp, EARLIEST | EARLIEST_LOCAL);
+    if needs_commit && partition.is_undecided() {
         // An earlier leader may have told a later end (KIP-207).
         return Err(ErrorCode::OFFSET_NOT_AVAILABLE);
     }

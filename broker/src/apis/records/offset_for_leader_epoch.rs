@@ -31,7 +31,9 @@ pub(crate) async fn handle(request: Request) -> Handled {
             {
                 return Err(ErrorCode::FENCED_LEADER_EPOCH);
             }
-            let (owner, key) = topics::locate(&shard, &image, topic.topic, asked.partition)?;
+            let locate =
+                if message.replica_id < 0 { topics::locate_replica } else { topics::locate };
+            let (owner, key) = locate(&shard, &image, topic.topic, asked.partition)?;
             Ok((owner, (key, asked.clone())))
         })
     });

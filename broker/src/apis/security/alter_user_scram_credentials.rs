@@ -85,9 +85,12 @@ fn plan(
     alterations: &[Alteration<'_>],
 ) -> Result<Vec<RecordChange>, Refusal> {
     const UNKNOWN: Refusal =
-        (ErrorCode::UNSUPPORTED_SASL_MECHANISM, Some("Unknown SCRAM mechanism."));
-    if !(1..=FIELD_BYTES_MAX).contains(&user.len()) {
-        return Err(unacceptable("A user name must have 1 to 1024 bytes."));
+        (ErrorCode::UNSUPPORTED_SASL_MECHANISM, Some("Unknown SCRAM mechanism"));
+    if user.is_empty() {
+        return Err(unacceptable("Username must not be empty"));
+    }
+    if user.len() > FIELD_BYTES_MAX {
+        return Err(unacceptable("Username must not be longer than 1024 bytes"));
     }
     let mut changes = SortedMap::new();
     for Alteration { mechanism, upsertion } in alterations {
@@ -131,8 +134,11 @@ fn protect_own_login(
 
 fn credential(hash: Hash, upsertion: &ScramCredentialUpsertion<'_>) -> Result<Credential, Refusal> {
     let iterations = upsertion.iterations.cast_unsigned();
-    if !(ITERATIONS_MIN..=ITERATIONS_MAX).contains(&iterations) {
-        return Err(unacceptable("Iterations must be between 4096 and 16384."));
+    if upsertion.iterations < ITERATIONS_MIN.cast_signed() {
+        return Err(unacceptable("Too few iterations: the minimum is 4096"));
+    }
+    if iterations > ITERATIONS_MAX {
+        return Err(unacceptable("Too many iterations: the maximum is 16384"));
     }
     let fields = [upsertion.salt, upsertion.salted_password];
     if !fields.iter().all(|field| (1..=FIELD_BYTES_MAX).contains(&field.len())) {

@@ -31,27 +31,42 @@ pub(in crate::apis) async fn handle(request: Request) -> Handled {
     if mentions.is_empty() {
         mentions.extend(users::names(&image).into_iter().map(|user| (user, 1)));
     }
-    response.results.extend(mentions.into_iter().map(|(user, count)| match count {
-        1 => describe(&image, user),
-        _ => failed(user, ErrorCode::DUPLICATE_RESOURCE, Some("The user is named twice.")),
+    let found = mentions.into_iter().map(|(user, count)| (user, look_up(&image, user, count)));
+    let found = Vec::from_iter(found);
+    response.results.extend(found.iter().map(|(user, found)| match found {
+        Ok(infos) => UserResult {
+            user,
+            error_code: ErrorCode::NONE,
+            error_message: None,
+            credential_infos: infos.clone(),
+        },
+        Err((error_code, text)) => failed(user, *error_code, Some(text)),
     }));
     request.answer(&response)
 }
 
-fn describe<'a>(image: &ClusterImage, user: &'a str) -> UserResult<'a> {
+/// `mentions` is how often the request names the user.
+fn look_up(
+    image: &ClusterImage,
+    user: &str,
+    mentions: usize,
+) -> Result<Vec<CredentialInfo>, (ErrorCode, String)> {
+    // The message must fit a string of the protocol, as the name alone does.
+    let refusal = |code, text| Err((code, format!("{text}: {user:.1024}")));
+    if mentions > 1 {
+        let text = "Cannot describe SCRAM credentials for the same user twice in a single request";
+        return refusal(ErrorCode::DUPLICATE_RESOURCE, text);
+    }
     let info = |hash: Hash| {
         let iterations = users::credential(image, user, hash)?.iterations.cast_signed();
         Some(CredentialInfo { mechanism: hash.code(), iterations })
     };
-    let credential_infos: Vec<_> = Hash::ALL.into_iter().filter_map(info).collect();
-    if credential_infos.is_empty() {
-        return failed(
-            user,
-            ErrorCode::RESOURCE_NOT_FOUND,
-            Some("The user has no SCRAM credential."),
-        );
+    let infos: Vec<_> = Hash::ALL.into_iter().filter_map(info).collect();
+    if infos.is_empty() {
+        let text = "Attempt to describe a user credential that does not exist";
+        return refusal(ErrorCode::RESOURCE_NOT_FOUND, text);
     }
-    UserResult { user, error_code: ErrorCode::NONE, error_message: None, credential_infos }
+    Ok(infos)
 }
 
 fn failed<'a>(user: &'a str, error_code: ErrorCode, message: Option<&'a str>) -> UserResult<'a> {

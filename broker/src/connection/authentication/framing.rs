@@ -3,7 +3,8 @@
 use bytes::Bytes;
 use ringlane_wire::header::decode_request_header;
 use ringlane_wire::messages::{
-    SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
+    ApiVersionsResponse, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest,
+    SaslHandshakeResponse,
 };
 use ringlane_wire::{ApiKey, Decode, DecodeError, ErrorCode, Message, frame};
 
@@ -17,6 +18,14 @@ pub(super) enum Frame<'a> {
 
 pub(super) fn api_key(frame: &[u8]) -> Option<ApiKey> {
     ApiKey::from_code(i16::from_be_bytes(*frame.first_chunk()?))
+}
+
+/// Returns ILLEGAL_SASL_STATE for an ApiVersions request, or nothing if that is malformed.
+pub(super) fn refuse_api_versions(frame: &[u8]) -> Vec<Bytes> {
+    let Ok((header, _)) = decode_request_header(frame) else { return Vec::new() };
+    let error_code = ErrorCode::ILLEGAL_SASL_STATE;
+    let response = ApiVersionsResponse { error_code, ..Default::default() };
+    frame::encode_response(header.api_version, header.correlation_id, &response).unwrap_or_default()
 }
 
 impl<'a> Frame<'a> {

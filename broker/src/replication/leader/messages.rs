@@ -14,6 +14,7 @@ use crate::replication::message::{Align, LeaderFrame, Position, V4};
 use crate::shard::Shard;
 use crate::shard::replication::Header;
 use crate::shard::replication::feeds::{Feed, LastRead, State, Subscription};
+use crate::shard::replication::throttles::{Throttle, rate_of_follower};
 
 /// The most that one partition has in a frame, so that others have their turn.
 const PARTITION_BYTES: usize = 256 << 10;
@@ -162,14 +163,17 @@ impl Feed {
         let (is_throttled, is_paced) =
             (is_throttled(shard, &partition), paces.applies_to(&partition, follower));
         // Producers wait for the ISR, so its members are counted but never paused.
-        let may_pause = is_throttled && !partition.is_in_sync(follower);
-        let pause = may_pause.then(|| throttle.pause(shard.reactor.now())).flatten();
+        let of_follower = self.throttle_of_follower(shard, &partition);
+        let limits = [is_throttled.then_some(throttle), of_follower].into_iter().flatten();
+        let limits = limits.filter(|_| !partition.is_in_sync(follower));
+        let pause = limits.clone().filter_map(|it| it.pause(shard.reactor.now())).max();
         let pace = || is_paced.then(|| paces.pause(&partition, follower, shard.reactor.now()));
         if let Some(pause) = pause.or_else(|| pace().flatten()) {
             self.ready.mark_ready_after(&shard.reactor, key, pause);
             return Ok(Read { partition, from, batches: Vec::new(), next: from });
         }
         let bytes_max = bytes_max.min(if is_paced { PACED_BYTES } else { PARTITION_BYTES });
+        let bytes_max = limits.map(Throttle::burst_bytes).fold(bytes_max, usize::min);
         let (batches, next) = match partition.read_for_follower(from, bytes_max).await {
             Ok(read) => read,
             Err(ReadError::OffsetOutOfRange { .. }) => return Err(Cause::OffsetOutOfRange),
@@ -183,10 +187,26 @@ impl Feed {
         if is_throttled {
             throttle.take(read.len(), shard.reactor.now());
         }
+        if let Some(throttle) = of_follower {
+            throttle.take(read.len(), shard.reactor.now());
+        }
         if is_paced {
             paces.take(key, follower, read.len());
         }
         Ok(read)
+    }
+
+    /// Returns the follower's throttle, if it applies to this partition and may pause it.
+    fn throttle_of_follower(&self, shard: &Shard, partition: &Partition) -> Option<&Throttle> {
+        let (config, follower) = (partition.config(), self.follower.broker);
+        let is_named =
+            config.follower_replication_throttled_replicas.contains(partition.key.1.0, follower.0);
+        if !is_named || partition.is_in_sync(follower) {
+            return None;
+        }
+        let rate = rate_of_follower(&shard.image.borrow(), follower);
+        self.follower_throttle.set_rate(rate, 1, shard.reactor.now());
+        Some(&self.follower_throttle)
     }
 
     fn fail(&self, shard: &Shard, header: Header, cause: Cause, frame: &mut LeaderFrame) {

@@ -11,6 +11,7 @@ use ringlane_sorted::{SortedMap, SortedSet};
 use super::Header;
 use super::ready_queue::ReadyQueue;
 use super::subscriptions::Subscriptions;
+use super::throttles::Throttle;
 use crate::partition::{Observer, PartitionHandle, PartitionKey};
 
 /// Partitions by the broker, and its epoch, whose replica lacks committed records.
@@ -33,6 +34,8 @@ pub(crate) struct Feed {
     pub(crate) subscriptions: RefCell<Subscriptions<Subscription>>,
     pub(crate) ready: Rc<ReadyQueue>,
     pub(crate) is_closed: Cell<bool>,
+    /// The follower's own rate. Its request for a pause arrives only after a window of batches.
+    pub(crate) follower_throttle: Throttle,
 }
 
 /// A follower's subscription to one partition.
@@ -80,8 +83,8 @@ impl Feeds {
     pub(crate) fn open(&self, broker: BrokerId, broker_epoch: i64, version: u16) -> u64 {
         let stream = self.next.replace(self.next.get() + 1);
         let follower = Subscriber { broker, broker_epoch, stream };
-        let (subscriptions, ready, is_closed) = Default::default();
-        let feed = Feed { follower, version, subscriptions, ready, is_closed };
+        let (subscriptions, ready, is_closed, follower_throttle) = Default::default();
+        let feed = Feed { follower, version, subscriptions, ready, is_closed, follower_throttle };
         self.open.borrow_mut().insert(stream, Rc::new(feed));
         stream
     }

@@ -25,7 +25,7 @@ pub(crate) struct Throttle(Cell<Option<TokenBucket>>);
 
 impl Throttle {
     /// Takes over the rate of a broker with that many shards. Each of them has an equal part.
-    fn set_rate(&self, bytes_per_second: i64, shards: u16, now: Instant) {
+    pub(crate) fn set_rate(&self, bytes_per_second: i64, shards: u16, now: Instant) {
         let share = (bytes_per_second as u64 / u64::from(shards)).max(1);
         let share = (bytes_per_second < i64::MAX).then_some(share as f64);
         if share != self.0.get().map(|bucket| bucket.per_second()) {
@@ -41,10 +41,24 @@ impl Throttle {
         }
     }
 
+    /// Returns the most bytes to copy at once.
+    pub(crate) fn burst_bytes(&self) -> usize {
+        self.0
+            .get()
+            .map_or(usize::MAX, |bucket| (bucket.per_second() * FULL.as_secs_f64()) as usize)
+    }
+
     /// Returns how long to wait before more is copied; `None` when there is room.
     pub(crate) fn pause(&self, now: Instant) -> Option<Duration> {
         Some(self.0.get()?.delay(now).min(PAUSE_MAX)).filter(|pause| !pause.is_zero())
     }
+}
+
+/// Returns the `follower.replication.throttled.rate` that a request has set for `follower`.
+pub(crate) fn rate_of_follower(image: &ClusterImage, follower: BrokerId) -> i64 {
+    let stored = |scope| image.broker_configs(scope).get("follower.replication.throttled.rate");
+    let rate = stored(Some(follower)).or_else(|| stored(None));
+    rate.and_then(|rate| rate.parse().ok()).unwrap_or(i64::MAX)
 }
 
 /// How fast a shard copies the replicas that are named.

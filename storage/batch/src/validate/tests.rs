@@ -174,6 +174,20 @@ fn records_that_do_not_decode_are_invalid() {
 }
 
 #[test]
+fn the_record_limit_applies_to_each_record_of_a_compressed_batch() {
+    // The largest record has a value of 13 bytes, and six more for its other fields.
+    let check = |codec, most| {
+        let batch = batch(codec);
+        validate_with_record_limit(&batch, &limits(), most, &mut Decompressor::new()).map(drop)
+    };
+    assert_eq!(check(Codec::None, 1), Ok(()));
+    for codec in [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd] {
+        assert_eq!(check(codec, 19), Ok(()));
+        assert!(matches!(check(codec, 18), Err(Rejected::InvalidRecord { .. })), "{codec:?}");
+    }
+}
+
+#[test]
 fn records_beyond_the_limit_when_decompressed_are_too_large() {
     let mut builder = BatchBuilder::new(Codec::Zstd);
     builder.append(NOW, None, Some(&vec![0; 1 << 20]), &[]);

@@ -113,6 +113,7 @@ pub(super) fn starts_with_quorum(seed: u64) -> bool {
 }
 
 /// Switches `ringlane.commit` of any durable topic, and `min.insync.replicas` of the producers'.
+/// Some changes also limit the topic's records, and throttle its followers.
 pub(super) async fn change_commit(work: Work, mut client: Client, mut rng: Rng) {
     while !work.is_stopping() {
         pause(&client, &mut rng, work.poll_ms(1_000)).await;
@@ -140,6 +141,12 @@ async fn change_some_commit(
     let mut settings = vec![("ringlane.commit", if rng.one_in(3) { "isr" } else { "quorum" })];
     if work.topics.iter().any(|spec| spec.name == *topic && spec.durable) && rng.one_in(2) {
         settings.push(("min.insync.replicas", ["1", "2", "3"][rng.below(3) as usize]));
+    }
+    if settings[0].1 == "isr" {
+        // No record is that large.
+        settings.push(("max.decompressed.message.bytes", "1000000"));
+        settings.push(("follower.replication.throttled.replicas", "*"));
+        balancing::set(client, "follower.replication.throttled.rate", "200000").await?;
     }
     admin::configure(client, topic, &settings).await
 }

@@ -121,6 +121,11 @@ impl Error {
         Self { code, message: message.into().chars().take(MESSAGE_CHARS_MAX).collect() }
     }
 
+    /// Returns the message for a response: none if it only repeats what clients know of the code.
+    pub fn detail(&self) -> Option<&str> {
+        Some(self.message.as_str()).filter(|message| *message != self.code.message())
+    }
+
     /// Creates an INVALID_REQUEST.
     pub fn invalid_request(message: impl Into<String>) -> Self {
         Self::new(ErrorCode::INVALID_REQUEST, message)
@@ -132,7 +137,8 @@ impl Error {
         problem.map_or(Ok(()), |(_, message)| Err(Self::invalid_request(*message)))
     }
 
-    pub(crate) fn not_found(group_id: &str) -> Self {
+    /// Creates a GROUP_ID_NOT_FOUND.
+    pub fn not_found(group_id: &str) -> Self {
         Self::new(ErrorCode::GROUP_ID_NOT_FOUND, format!("Group {group_id} not found."))
     }
 

@@ -182,9 +182,10 @@ fn admit(
             return Ok(Err(Wait::ComputeTurn));
         }
         let limits = limits(config, options, batch.now_ms);
-        let admitted = work.inspection.as_ref().and_then(|it| it.admit(&limits)).map(Ok);
-        let validate = || codecs::validate_inline(shard, &work.records, &limits, codec);
-        let Some(correction) = admitted.or_else(validate) else {
+        let sent = (&work.records[..], work.inspection.as_deref());
+        let record_max = config.max_decompressed_message_bytes as usize;
+        let Some(correction) = codecs::validate_inline(shard, sent, &limits, record_max, codec)
+        else {
             return Ok(Err(Wait::Validation));
         };
         correction?.apply(&mut work.records);
@@ -253,7 +254,9 @@ async fn wait_for<'a>(
     match wait {
         Wait::ComputeTurn => {}
         Wait::Validation => {
-            codecs::validate_beside(shard, &work.records, &limits).await?.apply(&mut work.records);
+            let record_max = config.max_decompressed_message_bytes as usize;
+            let validated = codecs::validate_beside(shard, &work.records, &limits, record_max);
+            validated.await?.apply(&mut work.records);
             batch.is_valid = true;
         }
         Wait::Schemas => {

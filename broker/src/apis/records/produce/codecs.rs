@@ -6,7 +6,7 @@ use std::rc::Rc;
 use bytes::{Bytes, BytesMut};
 use ringlane_batch::{
     BatchError, BatchHeader, BatchView, Codec, Compression, Correction, Decompressor, Inspection,
-    Limits, inspect, recompress, validate, validate_with,
+    Limits, inspect, recompress, validate_with_record_limit,
 };
 use ringlane_reactor::ShardId;
 use ringlane_wire::ErrorCode;
@@ -40,9 +40,15 @@ pub(super) async fn validate_beside(
     shard: &Shard,
     records: &[u8],
     limits: &Limits,
+    record_bytes_max: usize,
 ) -> Result<Correction, ProduceResult> {
     let (records, limits) = (Bytes::copy_from_slice(records), limits.clone());
-    compute(shard, move || Ok(validate(&records, &limits)?.correction())).await
+    let validate = move || {
+        let decompressor = &mut Decompressor::new();
+        let batch = validate_with_record_limit(&records, &limits, record_bytes_max, decompressor)?;
+        Ok(batch.correction())
+    };
+    compute(shard, validate).await
 }
 
 /// Returns the codec of a batch, or none if it is malformed.
@@ -73,20 +79,28 @@ pub(super) fn inspect_for(
     inspect(records, decompressed_inline_max(codec), decompressor).map(Box::new)
 }
 
-/// `None` if the batch may be too large for that.
+/// Validates a batch on this shard, unless its `inspection` suffices. `None` if the batch may be
+/// too large for that.
 pub(super) fn validate_inline(
     shard: &Shard,
-    records: &[u8],
+    (records, inspection): (&[u8], Option<&Inspection>),
     limits: &Limits,
+    record_bytes_max: usize,
     codec: Codec,
 ) -> Option<Result<Correction, ProduceResult>> {
     let inline_max = decompressed_inline_max(codec);
+    // An inspection does not know the sizes of single records, only that of all together.
+    let inspection = inspection.filter(|_| inline_max <= record_bytes_max);
+    if let Some(correction) = inspection.and_then(|it| it.admit(limits)) {
+        return Some(Ok(correction));
+    }
     if records.len() <= limits.max_message_bytes && !decompresses_inline(codec, records) {
         return None;
     }
     let decompressed_bytes_max = limits.decompressed_bytes_max.min(inline_max);
     let limits = Limits { decompressed_bytes_max, ..limits.clone() };
-    match validate_with(records, &limits, &mut shard.clients.decompressor.borrow_mut()) {
+    let decompressor = &mut shard.clients.decompressor.borrow_mut();
+    match validate_with_record_limit(records, &limits, record_bytes_max, decompressor) {
         Ok(batch) => Some(Ok(batch.correction())),
         Err(_) if codec != Codec::None && records.len() <= limits.max_message_bytes => None,
         Err(rejected) => Some(Err(rejected.into())),

@@ -175,6 +175,25 @@ fn one_partition_gets_all_of_kafkas_replication_throttle() {
 }
 
 #[test]
+fn a_throttled_move_does_not_begin_with_a_burst() {
+    for (replicas, rate) in [
+        ("leader.replication.throttled.replicas", "leader.replication.throttled.rate"),
+        ("follower.replication.throttled.replicas", "follower.replication.throttled.rate"),
+    ] {
+        let mut brokers = started(2, &[]);
+        let (spec, settings) = (TopicSpec::durable(TOPIC, 1), [(replicas, "*".to_owned())]);
+        brokers.client(async move |mut it| it.create_topic_with(&spec, &settings).await).unwrap();
+        brokers.client(async move |mut it| set(&mut it, rate, "1000").await).unwrap();
+        // All of it would fit into one read, and takes 15 s after the first batch.
+        brokers.client(|client| load(client, &[0], 4));
+        let began = brokers.simulation.now();
+        assign(&mut brokers, &[1, 2]);
+        let seconds = (brokers.simulation.now() - began).as_secs();
+        assert!((12..22).contains(&seconds), "{rate}: {seconds} s");
+    }
+}
+
+#[test]
 fn continuous_balancing_replaces_a_dead_broker() {
     let settings = ["ringlane.balance.continuous=true", "ringlane.balance.dead.broker.ms=2000"];
     let mut brokers = started(3, &settings);

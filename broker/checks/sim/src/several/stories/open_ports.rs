@@ -107,3 +107,18 @@ fn brokers_that_are_no_controllers_meet_firewalls_full_links_and_restarts() {
         );
     }
 }
+
+#[test]
+fn one_of_two_brokers_is_fenced_as_soon_as_it_has_shut_down() {
+    let mut brokers = Brokers::new(Options::seed(0), BROKER + 1);
+    brokers.set("process.roles=controller");
+    brokers.set("broker.session.timeout.ms=20000");
+    brokers.start();
+    let listed = |brokers: &mut Brokers| {
+        brokers.client_of(BROKER, async |mut client| client.brokers().await.expect("it serves"))
+    };
+    assert!(listed(&mut brokers).contains(&(BROKER + 1)));
+    brokers.stop([BROKER + 1]);
+    brokers.simulation.run_for(Duration::from_secs(1));
+    assert!(!listed(&mut brokers).contains(&(BROKER + 1)));
+}

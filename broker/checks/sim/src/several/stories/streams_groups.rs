@@ -75,7 +75,7 @@ fn internal_topics_are_created_with_the_members_permissions() {
         let denied = thread.heartbeat(client).await.unwrap_err();
         assert_eq!(denied.code(), Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED));
         guarded::create(client, &[acl(Allow, Describe, CHANGELOG)]).await.unwrap();
-        beat_until(client, thread, reports("TOPIC_AUTHORIZATION_FAILED")).await;
+        beat_until(client, thread, reports("Unauthorized to CREATE")).await;
         guarded::create(client, &[acl(Allow, Create, CHANGELOG)]).await.unwrap();
         beat_until(client, thread, has_all_tasks).await;
     });

@@ -41,8 +41,8 @@ pub(crate) fn join(groups: &mut Groups, request: &JoinRequest, now: Now) -> Effe
     });
     let result = result.map(|joined| finish_join(groups, &request.group_id, joined));
     let result = result.map_err(|error| {
-        let member_id = if error == GroupError::MemberIdRequired { member_id } else { given_id };
-        JoinRefused { error, member_id: member_id.clone() }
+        let member_id = if error == GroupError::MemberIdRequired { member_id } else { "" };
+        JoinRefused { error, member_id: member_id.to_owned() }
     });
     let response = Answer::Join(request.token, result);
     groups.respond_after_records(&request.group_id, response, &mut effects);

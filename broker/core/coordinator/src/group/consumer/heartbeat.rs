@@ -65,7 +65,7 @@ impl Heartbeat {
         let owns_nothing = self.owned.as_ref().is_some_and(Partitions::is_empty);
         Error::reject_invalid(&[
             (is_blank(&self.member_id), "The member id is empty."),
-            (is_blank(&self.group_id), "The group id is empty."),
+            (is_blank(&self.group_id), "GroupId can't be empty."),
             (self.instance_id.as_ref().is_some_and(is_blank), "The instance id is empty."),
             (self.rack_id.as_ref().is_some_and(is_blank), "The rack id is empty."),
             (joins && self.rebalance_timeout_ms.is_none(), "A join needs a rebalance timeout."),

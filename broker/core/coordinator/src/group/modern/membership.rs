@@ -48,8 +48,17 @@ impl<K: Kind> ModernGroup<K> {
                 return Err(Error::new(ErrorCode::FENCED_INSTANCE_ID, message));
             }
         }
-        self.members.get(id).ok_or_else(|| {
-            Error::new(ErrorCode::UNKNOWN_MEMBER_ID, format!("The group has no member {id}."))
+        self.members.get(id).ok_or_else(|| ErrorCode::UNKNOWN_MEMBER_ID.into())
+    }
+
+    /// Like [`Self::find`], for a response that can name the member and the group.
+    fn find_for_heartbeat(&self, who: Identity<'_>, cx: &Context<'_>) -> Result<&Member<K>, Error> {
+        self.find(who.member_id, who.instance_id).map_err(|error| {
+            if error.detail().is_some() {
+                return error;
+            }
+            let (member, group) = (who.member_id, cx.group_id);
+            Error::new(error.code, format!("Member {member} is not a member of group {group}."))
         })
     }
 
@@ -64,7 +73,7 @@ impl<K: Kind> ModernGroup<K> {
     ) -> Result<Admitted<K::Details>, Error> {
         let Identity { member_id, instance_id, epoch } = identity;
         if epoch != JOIN_EPOCH {
-            validate_epoch(self.find(member_id, instance_id)?, epoch, owned)?;
+            validate_epoch(self.find_for_heartbeat(identity, cx)?, epoch, owned)?;
         }
         let predecessor = self.predecessor(identity)?;
         let known = self.members.get(predecessor.as_deref().unwrap_or(member_id));
@@ -125,7 +134,7 @@ impl<K: Kind> ModernGroup<K> {
 
     /// Handles a heartbeat with a negative epoch.
     pub(crate) fn leave(&mut self, who: Identity<'_>, cx: &mut Context<'_>) -> Result<(), Error> {
-        let member = self.find(who.member_id, who.instance_id)?;
+        let member = self.find_for_heartbeat(who, cx)?;
         debug!(group = cx.group_id, member = who.member_id, "member left");
         if who.epoch != STATIC_LEAVE_EPOCH || who.instance_id.is_none() {
             self.remove_member(who.member_id, cx);

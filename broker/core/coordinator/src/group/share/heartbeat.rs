@@ -37,7 +37,7 @@ impl Heartbeat {
         let lacks_topics = self.topics.as_ref().is_none_or(|topics| topics.is_empty());
         Error::reject_invalid(&[
             (is_blank(&self.member_id), "The member id is empty."),
-            (is_blank(&self.group_id), "The group id is empty."),
+            (is_blank(&self.group_id), "GroupId can't be empty."),
             (self.rack_id.as_ref().is_some_and(is_blank), "The rack id is empty."),
             (self.member_epoch == JOIN_EPOCH && lacks_topics, "A join needs topic names."),
             (self.member_epoch < LEAVE_EPOCH, "The member epoch is below -1."),

@@ -53,7 +53,7 @@ fn stay(group: &mut Group, request: &Heartbeat, cx: &mut Context<'_>) -> Result<
     // A member reports its tasks again after a failed heartbeat, whose response it may have missed.
     let sends_tasks = has_new_tasks || request.owned.is_some();
     Ok(Response {
-        statuses: statuses(group, member, &settings),
+        statuses: statuses(group, member, &settings, cx.now),
         missing_topics: match obstacle(&group.kind) {
             Some(NotReady::MissingInternal(topics)) => topics.clone(),
             _ => BTreeMap::new(),
@@ -201,11 +201,11 @@ fn explain(obstacle: &NotReady) -> (Status, String) {
     match obstacle {
         NotReady::MissingSources(topics) => (
             Status::MissingSourceTopics,
-            format!("Source topics are missing: {}.", some_of(topics.iter())),
+            format!("Source topics {} are missing.", some_of(topics.iter())),
         ),
         NotReady::MissingInternal(topics) => (
             Status::MissingInternalTopics,
-            format!("Internal topics are missing: {}.", some_of(topics.keys())),
+            format!("Internal topics are missing: {}", some_of(topics.keys())),
         ),
         NotReady::WrongPartitions(text) => (Status::IncorrectlyPartitionedTopics, text.clone()),
     }
@@ -223,6 +223,7 @@ fn statuses(
     group: &Group,
     member: &Member<Streams>,
     settings: &StreamsSettings,
+    now: Now,
 ) -> BTreeMap<Status, String> {
     let mut all = BTreeMap::from_iter(obstacle(&group.kind).map(explain));
     let (details, epoch) = (&member.profile.details, group.kind.topology_epoch());
@@ -235,7 +236,13 @@ fn statuses(
     }
     // Clients take this status to mean that the group is not ready, so busy members are spared.
     if group.target_epoch() < group.epoch() && member.current.assigned.is_empty() {
-        all.insert(Status::AssignmentDelayed, "The next assignment is not due yet.".into());
+        let text = match group.kind.assign_from {
+            Some(at) if now.instant < at => {
+                "Assignment delayed due to the configured initial rebalance delay."
+            }
+            _ => "The next assignment is not due yet.",
+        };
+        all.insert(Status::AssignmentDelayed, text.into());
     }
     if let Some(tag) = settings.rack_tags.iter().find(|tag| !details.tags.contains_key(*tag)) {
         let text = format!("Set client.tag.{tag}: the group spreads its standbys over that tag.");

@@ -126,7 +126,7 @@ fn validate(request: &StreamsGroupHeartbeatRequest<'_>) -> Result<(), Error> {
     let tag_bytes: usize = tags.map(|tag| 32 + tag.key.len() + tag.value.len()).sum();
     let rules = [
         (is_blank(request.member_id), "The member id is empty."),
-        (is_blank(request.group_id), "The group id is empty."),
+        (is_blank(request.group_id), "GroupId can't be empty."),
         (request.instance_id.is_some_and(is_blank), "The instance id is empty."),
         (request.rack_id.is_some_and(is_blank), "The rack id is empty."),
         (epoch < STATIC_LEAVE_EPOCH, "The member epoch is below -2."),

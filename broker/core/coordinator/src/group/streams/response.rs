@@ -59,13 +59,16 @@ impl Response {
             status_code: *status as i8,
             status_detail,
         });
+        let mut statuses = Vec::from_iter(statuses);
+        // As in Kafka, a delay comes first.
+        statuses.sort_by_key(|it| it.status_code != Status::AssignmentDelayed as i8);
         StreamsGroupHeartbeatResponse {
             member_id,
             member_epoch: self.epoch,
             heartbeat_interval_ms: self.heartbeat_interval_ms,
             task_offset_interval_ms: self.task_offset_interval_ms,
             acceptable_recovery_lag: self.acceptable_recovery_lag,
-            status: Some(statuses.collect()),
+            status: Some(statuses),
             active_tasks,
             standby_tasks,
             warmup_tasks,

@@ -42,6 +42,17 @@ fn nothing_is_served_before_a_login_is_complete() {
 }
 
 #[test]
+fn api_versions_within_a_login_gets_an_error_before_the_connection_ends() {
+    on_one_broker(async |mut session| {
+        session.call(&HANDSHAKE).await.unwrap();
+        let frame = session.call(&ApiVersionsRequest::default()).await.unwrap();
+        let error_code = decode::<ApiVersionsRequest<'_>>(&frame).error_code;
+        assert_eq!(error_code, ErrorCode::ILLEGAL_SASL_STATE);
+        assert_eq!(session.metadata().await, Err(CLOSED));
+    });
+}
+
+#[test]
 fn a_failure_is_delayed_and_ends_the_connection() {
     on_one_broker(async |mut session| {
         let start = session.reactor.now();

@@ -1,0 +1,69 @@
+//! Values that follow from a broker's settings: its paths, and what secures it.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use ringlane_properties::Properties;
+
+use super::BrokerConfig;
+use crate::{http, security};
+
+impl BrokerConfig {
+    /// The directories of `log.dirs`, in its order.
+    pub fn log_directories(&self) -> Vec<PathBuf> {
+        self.log_dirs.split(',').map(|path| PathBuf::from(path.trim())).collect()
+    }
+
+    /// The address of the page for Prometheus.
+    pub fn metrics_address(&self) -> Option<SocketAddr> {
+        http::parse_address(&self.metrics_listener)
+    }
+
+    /// Whether the REST proxy runs, if only for webhook endpoints.
+    #[doc(hidden)]
+    pub fn has_rest_proxy(&self) -> bool {
+        !self.rest_listener.is_empty() || !self.webhook_listener.is_empty()
+    }
+
+    /// The directory of the controller's data.
+    pub fn metadata_directory(&self) -> PathBuf {
+        match self.metadata_log_dir.as_str() {
+            "" => self.log_directories().swap_remove(0),
+            path => PathBuf::from(path),
+        }
+    }
+
+    /// The security settings of a listener: `listener.name.NAME.KEY` replaces `KEY`.
+    pub fn listener_properties(&self, listener: &str) -> Properties {
+        self.security.with_overrides(&format!("listener.name.{}.", listener.to_ascii_lowercase()))
+    }
+
+    /// Like [`Self::listener_properties`], and `listener.name.NAME.MECHANISM.KEY` replaces both.
+    pub fn mechanism_properties(&self, listener: &str, mechanism: &str) -> Properties {
+        let prefix = format!("listener.name.{listener}.{mechanism}.").to_ascii_lowercase();
+        self.listener_properties(listener).with_overrides(&prefix)
+    }
+
+    /// Whether ACLs are enforced.
+    pub fn has_authorizer(&self) -> bool {
+        let class = self.security.get("authorizer.class.name");
+        class.is_some_and(|class| security::AUTHORIZERS.contains(&class))
+    }
+
+    /// The principals of `super.users`, each as `TYPE:NAME`.
+    pub fn super_users(&self) -> Vec<&str> {
+        security::principals(self.security.get("super.users").unwrap_or_default()).collect()
+    }
+
+    /// The value of `allow.everyone.if.no.acl.found`.
+    pub fn allows_everyone_if_no_acl_found(&self) -> bool {
+        self.security.boolean("allow.everyone.if.no.acl.found") == Ok(Some(true))
+    }
+
+    /// Whether this node serves a listener with TLS or SASL.
+    pub fn has_secured_listener(&self) -> bool {
+        let served = self.served_listeners().into_iter().map(|served| served.endpoint.name);
+        let dialed = self.controller_listeners().map(str::to_owned);
+        served.chain(dialed).any(|name| self.security_protocol(&name).is_secured())
+    }
+}

@@ -17,8 +17,8 @@ const KIND: RecordKind = RecordKind::CONNECTION_QUOTAS;
 /// Returns the record key of an address, or with `None` of the default.
 pub(crate) fn key(name: Option<&str>) -> Result<Vec<u8>, String> {
     let Some(name) = name else { return Ok(Vec::new()) };
-    let error = "The name of an ip entity must be an IP address, such as 10.1.2.3.";
-    name.parse().map(|address| canonical(address).into_bytes()).map_err(|_| error.to_owned())
+    let error = |_| format!("{name:.255} is not a valid IP address, such as 10.1.2.3.");
+    name.parse().map(|address| canonical(address).into_bytes()).map_err(error)
 }
 
 fn canonical(address: IpAddr) -> String {

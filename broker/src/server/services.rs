@@ -49,11 +49,7 @@ pub(super) async fn start(
 ) -> Result<Vec<Task<()>>, String> {
     let mut tasks = Vec::new();
     check(&shard.config).map_err(|error| error.to_string())?;
-    let service = |name, setting: &str| {
-        let at = HttpListener::parse(setting).filter(|_| shard.config.is_broker())?;
-        let second = second_address(setting);
-        Some(Service { name, at, second, shard: shard.clone(), listeners: listeners.clone() })
-    };
+    let service = |name, setting: &str| Service::new(shard, listeners, name, setting);
     if let Some(console) = service("console", &shard.config.console_listener) {
         tasks.extend(console.prepare().await?);
         tasks.push(console.spawn(serve_console));
@@ -62,10 +58,11 @@ pub(super) async fn start(
         tasks.extend(registry.prepare().await?);
         tasks.push(registry.spawn(serve_registry));
     }
-    if let Some(proxy) = service("rest", &shard.config.rest_listener) {
+    let proxies = rest::listeners(shard, listeners);
+    for proxy in &proxies {
         tasks.extend(proxy.prepare().await?);
-        tasks.push(proxy.spawn(rest::serve));
     }
+    tasks.extend(proxies.into_iter().next().map(|first| first.spawn(rest::serve)));
     Ok(tasks)
 }
 
@@ -76,6 +73,7 @@ pub(super) fn check(config: &BrokerConfig) -> Result<bool, StartError> {
         ("console", &config.console_listener),
         ("registry", &config.registry_listener),
         ("rest", &config.rest_listener),
+        ("webhook", &config.webhook_listener),
     ] {
         let Some(at) = HttpListener::parse(setting).filter(|_| config.is_broker()) else {
             continue;
@@ -84,6 +82,8 @@ pub(super) fn check(config: &BrokerConfig) -> Result<bool, StartError> {
         let Err(problem) = access::choose(config) else { continue };
         // Applications depend on the registry and the proxy, but not on the console.
         let problem = match name {
+            // An endpoint has no login to pass on.
+            "webhook" => continue,
             _ if !config.http_broker_listener_name.is_empty() => problem,
             "registry" => format!("ringlane.registry.listener: {problem}"),
             "rest" if !rest::takes_certificates(config) => format!(
@@ -131,6 +131,18 @@ async fn serve_registry(service: Service) -> Result<(), String> {
 }
 
 impl Service {
+    /// Returns `None` if the service is off.
+    fn new(
+        shard: &Rc<Shard>,
+        listeners: &Arc<[ListenerAddresses]>,
+        name: &'static str,
+        setting: &str,
+    ) -> Option<Self> {
+        let at = HttpListener::parse(setting).filter(|_| shard.config.is_broker())?;
+        let second = second_address(setting);
+        Some(Self { name, at, second, shard: shard.clone(), listeners: listeners.clone() })
+    }
+
     /// Returns a view of the broker's one copy of the schemas. Each HTTP service may have its own.
     fn registry(&self) -> Result<Rc<Registry>, String> {
         let (store, access) = (registry::store(&self.shard), ShardAccess(self.shard.clone()));
@@ -234,7 +246,11 @@ impl Service {
         if is_exposed && !needs_login {
             warn!("anyone who reaches {address} can use the {name} without a login; see {setting}");
         } else if is_exposed && !has_tls {
-            warn!("passwords reach the {name} unencrypted; set {setting}=https://{address}");
+            let what = match name {
+                "webhook" => "secrets and records reach the webhook endpoints".to_owned(),
+                _ => format!("passwords reach the {name}"),
+            };
+            warn!("{what} unencrypted; set {setting}=https://{address}");
         }
         Ok(reserved)
     }

@@ -11,6 +11,8 @@ pub(crate) struct RestState {
     pub(crate) proxy: RefCell<Weak<Proxy>>,
     /// On the controller's shard: the registry in which all proxies find schemas.
     pub(crate) registry: RefCell<Weak<Registry>>,
+    /// On the controller's shard: where this broker serves webhook endpoints, once it does.
+    pub(crate) endpoints_url: RefCell<Option<String>>,
 }
 
 impl RestState {

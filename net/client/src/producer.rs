@@ -21,7 +21,7 @@ mod transactional;
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_batch::{Codec, Header, TimestampMs};
+use ringlane_batch::{BatchBuilder, BatchFields, Codec, Header, TimestampMs};
 use ringlane_reactor::{Queue, Task};
 
 pub use batch::{Acknowledged, Delivery};
@@ -33,6 +33,7 @@ use crate::client::Client;
 use crate::error::Error;
 use crate::offsets::no_such_partition;
 use sender::Shared;
+use state::State;
 use throttles::UserThrottles;
 
 /// When a broker acknowledges a batch.
@@ -198,20 +199,7 @@ impl Producer {
         self.learn(topic).await?;
         let timestamp = record.timestamp.unwrap_or_else(|| shared.client.reactor().wall_clock_ms());
         let mut state = shared.state.borrow_mut();
-        if let Some(error) = state.fatal() {
-            return Err(error);
-        }
-        if let Some(transaction) = &state.transaction {
-            transaction.check_open()?;
-        }
-        let count = state.partition_count(topic);
-        let partition = match partition {
-            Some(partition) => usize::try_from(partition)
-                .ok()
-                .filter(|&index| index < count)
-                .ok_or_else(|| no_such_partition(topic, partition, count))?,
-            None => state.choose_partition(shared, topic, record.key, record.len_bytes()),
-        };
+        let partition = self.admit(&mut state, (topic, partition), record)?;
         let (delivery, is_news) =
             state.append(shared, topic, partition, record, TimestampMs(timestamp));
         drop(state);
@@ -219,6 +207,59 @@ impl Producer {
             shared.wake.notify_all();
         }
         Ok(delivery)
+    }
+
+    /// Like [`Self::send`], in a batch of its own that a compute thread compresses with `codec`. So
+    /// a large record can fit `max.message.bytes`, and does not hold up the caller's thread.
+    ///
+    /// # Errors
+    /// As [`Self::send`], and if no thread can be started.
+    pub async fn send_compressed(
+        &self,
+        topic: &str,
+        partition: Option<i32>,
+        record: &ProducerRecord<'_>,
+        codec: Codec,
+    ) -> Result<Delivery, Error> {
+        let (shared, reactor) = (&self.shared, self.shared.client.reactor());
+        let timestamp = TimestampMs(record.timestamp.unwrap_or_else(|| reactor.wall_clock_ms()));
+        let mut builder = BatchBuilder::new(codec);
+        builder.append(timestamp, record.key, record.value, record.headers);
+        let is_transactional = shared.config.transactional_id.is_some();
+        let fields = BatchFields { is_transactional, ..Default::default() };
+        let bytes = reactor.compute(move || builder.finish(&fields)).await;
+        let bytes = bytes.map_err(|error| Error::Invalid(format!("cannot compress: {error}")))?;
+        shared.wait_for_room().await;
+        self.learn(topic).await?;
+        let mut state = shared.state.borrow_mut();
+        let partition = self.admit(&mut state, (topic, partition), record)?;
+        let delivery = state.push_batch(shared, (topic, partition), codec, |it| it.fill(bytes));
+        drop(state);
+        shared.wake.notify_all();
+        Ok(delivery)
+    }
+
+    /// Returns the partition of a record, if the producer takes one now.
+    fn admit(
+        &self,
+        state: &mut State,
+        (topic, partition): (&str, Option<i32>),
+        record: &ProducerRecord<'_>,
+    ) -> Result<usize, Error> {
+        if let Some(error) = state.fatal() {
+            return Err(error);
+        }
+        if let Some(transaction) = &state.transaction {
+            transaction.check_open()?;
+        }
+        let count = state.partition_count(topic);
+        match partition {
+            Some(partition) => usize::try_from(partition)
+                .ok()
+                .filter(|&index| index < count)
+                .ok_or_else(|| no_such_partition(topic, partition, count)),
+            None => Ok(state.choose_partition(&self.shared, topic, record.key, record.len_bytes())),
+        }
     }
 
     /// Chooses the partition for a record with this key and size, as [`Self::send`] would. The

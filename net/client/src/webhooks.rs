@@ -1,6 +1,7 @@
 //! The calls that manage webhook endpoints, at which a sender without a login writes to one topic.
 //! A change needs Alter on the cluster, as that of a SCRAM credential does.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -19,6 +20,20 @@ pub enum Scheme {
     GitHub,
     /// `Stripe-Signature` has a time, and an HMAC of that time and the body.
     Stripe,
+    /// `Authorization: Bearer` has the secret.
+    Bearer,
+    /// `X-Gitlab-Token` has the secret.
+    GitLab,
+    /// Standard Webhooks: `webhook-signature` has an HMAC of an id, a time and the body.
+    Standard,
+}
+
+impl Scheme {
+    /// Returns whether release 0.7 has it.
+    #[doc(hidden)]
+    pub fn is_of_0_7(self) -> bool {
+        matches!(self, Self::Url | Self::GitHub | Self::Stripe)
+    }
 }
 
 /// The secret of an endpoint. The caller chooses it, so that a call can be retried.
@@ -49,6 +64,9 @@ pub struct EndpointInfo {
     pub old_expiry_time_ms: Option<i64>,
     /// Whether the ACLs let the principal write to the topic, leaving aside those for one host.
     pub may_write: bool,
+    /// Whether the topic was deleted, and does not exist now.
+    #[serde(default)]
+    pub is_topic_missing: bool,
 }
 
 /// Creates an endpoint. It succeeds if exactly this endpoint exists.
@@ -103,11 +121,76 @@ impl Call for RevokeEndpoint {
 }
 
 /// Asks for all endpoints. It needs Describe on the cluster.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
-pub struct ListEndpoints {}
+pub struct ListEndpoints {
+    /// Release 0.7 does not send this. It gets only its own schemes, because another would make it
+    /// fail on the whole list.
+    #[serde(default)]
+    #[doc(hidden)]
+    pub knows_all_schemes: bool,
+}
+
+impl Default for ListEndpoints {
+    fn default() -> Self {
+        Self { knows_all_schemes: true }
+    }
+}
 
 impl Call for ListEndpoints {
     const NAME: &str = "webhook.list";
     type Response = Vec<EndpointInfo>;
+}
+
+/// Asks one broker where it serves endpoints, and what they have got since it started. It needs
+/// Describe on the cluster.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct DescribeDeliveries {}
+
+impl Call for DescribeDeliveries {
+    const NAME: &str = "webhook.deliveries";
+    type Response = BrokerDeliveries;
+}
+
+/// The response to [`DescribeDeliveries`].
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct BrokerDeliveries {
+    /// What comes before `/endpoints/`. `None` if the broker serves no endpoints.
+    pub url: Option<String>,
+    /// By the endpoint's name.
+    pub endpoints: BTreeMap<String, Deliveries>,
+}
+
+/// What has become of the requests to one endpoint.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Deliveries {
+    /// Those whose record was acknowledged.
+    pub stored: u64,
+    /// Those without the right secret or signature.
+    pub rejected: u64,
+    /// The others.
+    pub failed: u64,
+    /// When the latest was stored.
+    pub last_stored_time_ms: Option<i64>,
+    /// When the latest was rejected or has failed.
+    pub last_error_time_ms: Option<i64>,
+    /// Its status and cause, such as `403 wrong signature`. It quotes nothing of the request.
+    pub last_error: Option<String>,
+}
+
+impl Deliveries {
+    /// Adds those of another shard or broker.
+    pub fn add(&mut self, other: &Self) {
+        self.stored += other.stored;
+        self.rejected += other.rejected;
+        self.failed += other.failed;
+        self.last_stored_time_ms = self.last_stored_time_ms.max(other.last_stored_time_ms);
+        if other.last_error_time_ms > self.last_error_time_ms {
+            self.last_error_time_ms = other.last_error_time_ms;
+            self.last_error.clone_from(&other.last_error);
+        }
+    }
 }

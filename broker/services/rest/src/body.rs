@@ -78,6 +78,11 @@ impl Body {
         Ok(())
     }
 
+    /// Returns whether its next bytes are decompressed.
+    pub(crate) fn inflates(&self) -> bool {
+        self.gzip.is_some()
+    }
+
     pub(crate) fn raw(&self) -> &RequestBody {
         &self.raw
     }

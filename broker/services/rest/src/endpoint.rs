@@ -7,6 +7,8 @@ use ringlane_client::webhooks::{CreateEndpoint, EndpointInfo, RotateEndpoint, Sc
 use serde::{Deserialize, Serialize};
 use subtle::ConstantTimeEq;
 
+use crate::signature::standard_key;
+
 const NAME_BYTES_MAX: usize = 249;
 /// A shorter secret could be guessed, or occur in a body by chance.
 const SECRET_BYTES_MIN: usize = 16;
@@ -20,7 +22,7 @@ pub struct Endpoint {
     pub(crate) topic: String,
     pub(crate) principal: String,
     pub(crate) scheme: Scheme,
-    /// The key of a signature, or the SHA-256 of a URL's secret in base64.
+    /// The key of a signature. Of a secret that senders send as it is, the SHA-256 in base64.
     verifier: Secret,
     secret_time_ms: i64,
     /// The verifiers that rotations have replaced, and when each expires.
@@ -40,6 +42,12 @@ pub enum InvalidEndpoint {
     /// A URL would have to escape the secret.
     #[error("Use only letters, digits, '-', '_' and '.' in a secret for a URL.")]
     SecretCharacters,
+    /// A header cannot carry the secret.
+    #[error("Use only ASCII characters, and no spaces, in a secret for a header.")]
+    HeaderCharacters,
+    /// The secret is no key of Standard Webhooks.
+    #[error("A secret of Standard Webhooks is whsec_ followed by 16 bytes or more in base64.")]
+    StandardKey,
     /// Too many rotations have kept their old secret.
     #[error("{OLD_SECRETS_MAX} old secrets still work; let them expire, or keep none.")]
     OldSecrets,
@@ -88,6 +96,11 @@ impl Endpoint {
         Ok(())
     }
 
+    /// Returns the topic that it writes to.
+    pub fn topic(&self) -> &str {
+        &self.topic
+    }
+
     /// Returns whether both take the same secret, and write alike.
     pub fn is_same(&self, other: &Self) -> bool {
         (&self.topic, &self.principal, self.scheme, &self.verifier)
@@ -115,10 +128,15 @@ impl Endpoint {
         std::iter::once(&self.verifier).chain(self.valid_old(now_ms).map(|(old, _)| old))
     }
 
-    pub(crate) fn has_url_secret(&self, secret: &str, now_ms: i64) -> bool {
-        let hashed = hash(secret);
+    /// Returns whether senders send the secret itself, and no signature.
+    pub(crate) fn takes_token(&self) -> bool {
+        matches!(self.scheme, Scheme::Url | Scheme::Bearer | Scheme::GitLab)
+    }
+
+    pub(crate) fn has_token(&self, token: &str, now_ms: i64) -> bool {
+        let hashed = hash(token);
         let matches = |own: &Secret| own.0.as_bytes().ct_eq(hashed.0.as_bytes()).into();
-        self.scheme == Scheme::Url && self.verifiers(now_ms).any(matches)
+        self.takes_token() && self.verifiers(now_ms).any(matches)
     }
 }
 
@@ -129,6 +147,13 @@ fn verifier_of(scheme: Scheme, secret: &Secret) -> Result<Secret, InvalidEndpoin
     match scheme {
         Scheme::Url if suits_url(&secret.0) => Ok(hash(&secret.0)),
         Scheme::Url => Err(InvalidEndpoint::SecretCharacters),
+        Scheme::Bearer | Scheme::GitLab => match secret.0.bytes().all(|it| it.is_ascii_graphic()) {
+            true => Ok(hash(&secret.0)),
+            false => Err(InvalidEndpoint::HeaderCharacters),
+        },
+        Scheme::Standard if standard_key(secret).is_none_or(|it| it.len() < SECRET_BYTES_MIN) => {
+            Err(InvalidEndpoint::StandardKey)
+        }
         _ => Ok(secret.clone()),
     }
 }
@@ -160,7 +185,7 @@ mod tests {
             let mut call = RotateEndpoint::default();
             (call.secret, call.keep_old_ms) = (Secret(SECRETS[index].into()), keep_old_ms);
             endpoint.rotate(&call, now_ms).unwrap();
-            [0, 110].map(|at| SECRETS.map(|secret| u8::from(endpoint.has_url_secret(secret, at))))
+            [0, 110].map(|at| SECRETS.map(|secret| u8::from(endpoint.has_token(secret, at))))
         };
         assert_eq!(rotate(1, 100, 10), [[1, 1, 0], [0, 1, 0]]);
         assert_eq!(rotate(1, 100, 20), [[1, 1, 0], [0, 1, 0]]);
@@ -174,7 +199,28 @@ mod tests {
             "verifier": "5smNpmUsSyOqGHpnUW2hNGaz0+VXAt3zPTpz9/KV1sc=", "old": []}"#;
         let stored: Endpoint = serde_json::from_str(stored).unwrap();
         assert!(stored.is_same(&create("shop", SECRETS[0]).unwrap()));
-        assert!(!stored.has_url_secret(&stored.verifier.0, 0));
+        assert!(!stored.has_token(&stored.verifier.0, 0));
+    }
+
+    #[test]
+    fn a_token_is_stored_as_its_hash_and_a_key_must_be_base64() {
+        let create = |scheme, secret: &str| {
+            let mut call = CreateEndpoint::default();
+            (call.name, call.scheme, call.secret) = ("a".into(), scheme, Secret(secret.into()));
+            Endpoint::new(&call, 0)
+        };
+        for scheme in [Scheme::Bearer, Scheme::GitLab] {
+            let endpoint = create(scheme, "0123456789/abcdef==").unwrap();
+            assert!(endpoint.has_token("0123456789/abcdef==", 0));
+            assert!(!serde_json::to_string(&endpoint).unwrap().contains("0123456789"));
+            let spaced = create(scheme, "0123456789 abcdef");
+            assert_eq!(spaced.unwrap_err(), InvalidEndpoint::HeaderCharacters);
+        }
+        let signed = create(Scheme::Standard, "whsec_MDEyMzQ1Njc4OWFiY2RlZg").unwrap();
+        assert!(!signed.has_token("whsec_MDEyMzQ1Njc4OWFiY2RlZg", 0));
+        for wrong in ["whsec_MDEyMzQ1Njc4OQ==", "whsec_not-base64-not-base64-"] {
+            assert_eq!(create(Scheme::Standard, wrong).unwrap_err(), InvalidEndpoint::StandardKey);
+        }
     }
 
     #[test]

@@ -11,6 +11,7 @@ mod call;
 mod caller;
 mod consumers;
 mod cors;
+mod deliveries;
 mod endpoint;
 mod error;
 mod host;

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use ringlane_client::webhooks::Deliveries;
 use ringlane_http::http::{self, HeaderValue, StatusCode, header};
 use ringlane_http::{Peer, Query, Request, RequestBody, ResponseBody, ServerConfig, path_segments};
 use ringlane_reactor::{Listener, LocalFuture, OneshotSender, Queue, Reactor, Task};
@@ -58,6 +59,14 @@ pub struct Statistics {
     pub buffered_bytes: usize,
 }
 
+/// What a listener serves.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Routes {
+    All,
+    /// Only `/endpoints/`, and `/` for health checks.
+    Endpoints,
+}
+
 impl Proxy {
     /// Starts without connections.
     pub fn new(reactor: &Reactor, host: Box<dyn Host>, config: Config) -> Self {
@@ -70,6 +79,7 @@ impl Proxy {
                 own_service.callers.drop_idle(own_service.reactor.now());
                 own_service.writers.drop_idle(own_service.reactor.now());
                 own_instances.sweep();
+                own_service.deliveries.retain(|name| own_service.host.endpoint(name).is_some());
             }
         });
         Self { service, instances, responses: RefCell::default(), _sweeper: sweeper }
@@ -89,17 +99,40 @@ impl Proxy {
         }
     }
 
+    /// Returns what has become of the requests to each endpoint on this shard.
+    pub fn deliveries(&self) -> BTreeMap<String, Deliveries> {
+        self.service.deliveries.all()
+    }
+
     /// Serves the connections of `listener` until [`Self::stop`].
-    #[inline(never)]
     pub fn listen(
         self: Rc<Self>,
+        listener: Listener,
+        config: ServerConfig,
+    ) -> LocalFuture<'static, ()> {
+        self.listen_for(Routes::All, listener, config)
+    }
+
+    /// Like [`Self::listen`], but serves only webhook endpoints, each of which has a secret.
+    pub fn listen_for_endpoints(
+        self: Rc<Self>,
+        listener: Listener,
+        config: ServerConfig,
+    ) -> LocalFuture<'static, ()> {
+        self.listen_for(Routes::Endpoints, listener, config)
+    }
+
+    #[inline(never)]
+    fn listen_for(
+        self: Rc<Self>,
+        routes: Routes,
         listener: Listener,
         mut config: ServerConfig,
     ) -> LocalFuture<'static, ()> {
         config.shutdown = Some(self.service.shutdown.clone());
         let (reactor, activity) = (self.service.reactor.clone(), self.service.begin_activity());
         Box::pin(async move {
-            let handler = Box::new(move |request| self.clone().handle(request));
+            let handler = Box::new(move |request| self.clone().handle_for(routes, request));
             ringlane_http::serve_streaming(&reactor, listener, config, handler).await;
             drop(activity);
         })
@@ -118,9 +151,17 @@ impl Proxy {
     }
 
     /// Serves one request.
-    #[inline(never)]
     pub fn handle(
         self: Rc<Self>,
+        request: http::Request<RequestBody>,
+    ) -> LocalFuture<'static, Response> {
+        self.handle_for(Routes::All, request)
+    }
+
+    #[inline(never)]
+    fn handle_for(
+        self: Rc<Self>,
+        routes: Routes,
         request: http::Request<RequestBody>,
     ) -> LocalFuture<'static, Response> {
         Box::pin(async move {
@@ -133,7 +174,9 @@ impl Proxy {
             let is_v2 = !is_webhook && root != Some("v3");
             let media_type = if is_v2 { media::response_type(&request) } else { Ok(media::JSON) };
             let uri = request.uri().clone();
-            let served = self.serve(request, &mut body, origin.is_some(), media_type.clone()).await;
+            let served = self
+                .serve((routes, request), &mut body, origin.is_some(), media_type.clone())
+                .await;
             let mut response = served.unwrap_or_else(|error| {
                 refusal(&error, media_type.unwrap_or(media::JSON), is_webhook)
             });
@@ -155,7 +198,7 @@ impl Proxy {
     /// Takes `body` if the response goes on reading it.
     async fn serve(
         &self,
-        request: Request,
+        (routes, request): (Routes, Request),
         body: &mut Option<Body>,
         has_allowed_origin: bool,
         media_type: Result<&'static str>,
@@ -176,6 +219,9 @@ impl Proxy {
                 media_type.unwrap_or(media::JSON),
                 ResponseBody::Whole("{}".into()),
             ));
+        }
+        if routes == Routes::Endpoints && !matches!(path[..], ["endpoints", _, ..]) {
+            return Err(Error::new(error::NO_ROUTE, "This port serves only /endpoints/NAME."));
         }
         // The guard keeps other sites from using a browser's network or login. Neither opens an
         // endpoint, so that works under any public name.

@@ -10,6 +10,7 @@ use ringlane_reactor::{Instant, Notify, Reactor, Semaphore};
 
 use crate::budget::Budgets;
 use crate::caller::{self, Caller, Callers};
+use crate::deliveries::DeliveryCounts;
 use crate::error::{self, Error, Result};
 use crate::host::{Config, Host, Identity};
 use crate::schemas::Schemas;
@@ -28,6 +29,7 @@ pub(crate) struct Service {
     pub(crate) writers: Writers,
     pub(crate) schemas: Schemas,
     pub(crate) budgets: Budgets,
+    pub(crate) deliveries: DeliveryCounts,
     /// A batch's size as JSON is known only afterwards, so few are rendered at a time.
     pub(crate) rendering: Semaphore,
     pub(crate) shutdown: Shutdown,
@@ -49,6 +51,7 @@ impl Service {
             writers: Writers::default(),
             schemas: Schemas::new(reactor, host.clone(), config.registry.clone()),
             budgets: config.budgets.clone().unwrap_or_else(own),
+            deliveries: DeliveryCounts::default(),
             rendering: Semaphore::new(2),
             shutdown: Shutdown::default(),
             grace_ends_at: Cell::new(None),

@@ -11,7 +11,7 @@ mod registry;
 mod remote;
 pub(crate) mod rest;
 mod share;
-mod webhooks;
+pub(crate) mod webhooks;
 
 use ringlane_client::manage::Call;
 use ringlane_registry::WhoAmI;
@@ -89,6 +89,7 @@ calls! {
     remote::take_over, Alter;
     rest::consumer, ClusterAction;
     webhooks::create, Alter;
+    webhooks::deliveries, Describe;
     webhooks::list, Describe;
     webhooks::revoke, Alter;
     webhooks::rotate, Alter;

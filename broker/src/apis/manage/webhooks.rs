@@ -1,12 +1,16 @@
-//! The calls that create, list, rotate and revoke webhook endpoints.
+//! The calls that create, list, rotate and revoke webhook endpoints, and count their deliveries.
 
+use std::collections::BTreeMap;
+use std::future::ready;
 use std::net::Ipv4Addr;
+use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_client::webhooks::{
-    CreateEndpoint, EndpointInfo, ListEndpoints, RevokeEndpoint, RotateEndpoint,
+    BrokerDeliveries, CreateEndpoint, Deliveries, DescribeDeliveries, EndpointInfo, ListEndpoints,
+    RevokeEndpoint, RotateEndpoint,
 };
-use ringlane_controller::ClusterImage;
+use ringlane_controller::{ClusterImage, MetadataLevel};
 use ringlane_rest::Endpoint;
 use ringlane_wire::ErrorCode;
 use serde_json::{Value, json};
@@ -14,6 +18,7 @@ use serde_json::{Value, json};
 use super::{Failure, catch_up};
 use crate::apis::{Request, metadata_records};
 use crate::security::{Operation, Principal, Resource, Session, endpoints};
+use crate::shard::{CONTROLLER_SHARD, Shard};
 
 /// How often a change starts over after a concurrent one.
 const RETRIES_MAX: usize = 8;
@@ -22,15 +27,37 @@ const LIST_CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) async fn list(
     request: &Request,
-    _: ListEndpoints,
+    call: ListEndpoints,
 ) -> Result<Vec<EndpointInfo>, Failure> {
     _ = request.shard.reactor.timeout(LIST_CATCH_UP_TIMEOUT, catch_up(request)).await;
     let (image, mut all) = (request.shard.image.current(), Vec::new());
     for (name, endpoint) in endpoints::all(&image) {
-        all.push(describe(request, name, &endpoint));
+        let info = describe(request, name, &endpoint);
+        all.extend((call.knows_all_schemes || info.scheme.is_of_0_7()).then_some(info));
         request.shard.reactor.yield_if_due().await;
     }
     Ok(all)
+}
+
+pub(super) async fn deliveries(
+    request: &Request,
+    _: DescribeDeliveries,
+) -> Result<BrokerDeliveries, Failure> {
+    let (shard, mut response) = (&request.shard, BrokerDeliveries::default());
+    let url = |shard: &Rc<Shard>| ready(shard.rest.endpoints_url.borrow().clone());
+    response.url = shard.router.call(shard, CONTROLLER_SHARD, url).await;
+    response.endpoints = deliveries_of_broker(shard).await;
+    Ok(response)
+}
+
+/// Returns the sum over all shards, for each endpoint that has got a request.
+pub(crate) async fn deliveries_of_broker(shard: &Rc<Shard>) -> BTreeMap<String, Deliveries> {
+    let own = |shard: &Rc<Shard>| ready(shard.rest.proxy().map(|proxy| proxy.deliveries()));
+    let mut all = BTreeMap::<String, Deliveries>::new();
+    for (name, part) in shard.router.call_all(shard, own).await.into_iter().flatten().flatten() {
+        all.entry(name).or_default().add(&part);
+    }
+    all
 }
 
 pub(super) async fn create(
@@ -42,6 +69,11 @@ pub(super) async fn create(
         let new = Endpoint::new(&call, now_ms).map_err(invalid)?;
         if Principal::parse(principal).is_none_or(|parsed| matches!(parsed.name(), "" | "*")) {
             return Err(invalid("Name one principal, such as User:github."));
+        }
+        if !scheme.is_of_0_7() && image.metadata_level() < MetadataLevel::V10 {
+            let text =
+                format!("This scheme needs {}; finish the upgrade first.", MetadataLevel::V10);
+            return Err(invalid(text));
         }
         if image.topic(topic).is_none() {
             let text = format!("There is no topic {topic:.249}; create it first.");
@@ -115,6 +147,7 @@ fn describe(request: &Request, name: &str, endpoint: &Endpoint) -> EndpointInfo 
     };
     let allowed = shard.authorizer.allowed(&session, Resource::topic(&info.topic));
     info.may_write = !shard.authorizer.is_enabled() || allowed.contains(Operation::Write);
+    info.is_topic_missing = shard.image.current().topic(&info.topic).is_none();
     info
 }
 

@@ -238,6 +238,10 @@ families! {
         "HTTP responses of the REST proxy.";
     RestShardResponses: Counter, "rest_shard_responses_total", ["shard"],
         "HTTP responses of the REST proxy, by the shard that has the connection.";
+    WebhookDeliveries: Counter, "webhook_deliveries_total", ["endpoint", "result"],
+        "Requests to a webhook endpoint: stored, rejected for their secret or signature, or failed.";
+    WebhookTopicMissing: Gauge, "webhook_topic_missing", ["endpoint"],
+        "1 if the topic of a webhook endpoint does not exist.";
     RegistryAvailable: Gauge, "registry_available", [],
         "1 if the schema registry's last read of _schemas succeeded, else 0.";
     RegistrySubjects: Gauge, "registry_subjects", [], "Subjects, soft-deleted ones included.";

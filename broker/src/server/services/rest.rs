@@ -22,8 +22,11 @@ use crate::config::http::TLS_LISTENER;
 use crate::connection::delegation;
 use crate::peers;
 use crate::security::{Operation, Principal, Resource, Session, endpoints};
-use crate::server::tasks;
+use crate::server::{ListenerAddresses, tasks};
 use crate::shard::{CONTROLLER_SHARD, Shard};
+
+/// As in `ringlane.webhook.listener`.
+const WEBHOOK: &str = "webhook";
 
 /// Beside those of reads and streams.
 const CONNECTIONS_MAX: usize = 2048;
@@ -45,38 +48,73 @@ pub(super) fn takes_certificates(config: &BrokerConfig) -> bool {
         && own.is_some_and(|mode| !mode.eq_ignore_ascii_case("none"))
 }
 
+/// Returns the listeners of the proxy that are on: the one for all routes, then the one for
+/// endpoints.
+pub(super) fn listeners(shard: &Rc<Shard>, kafka: &Arc<[ListenerAddresses]>) -> Vec<Service> {
+    let all = [("rest", &shard.config.rest_listener), (WEBHOOK, &shard.config.webhook_listener)];
+    all.into_iter()
+        .filter_map(|(name, setting)| Service::new(shard, kafka, name, setting))
+        .collect()
+}
+
 /// Starts the proxies of all shards, and then holds their registry.
 pub(super) async fn serve(service: Service) -> io::Result<()> {
     let (shard, config) = (&service.shard, &service.shard.config);
-    let registry = (!config.registry_listener.is_empty())
+    let registry = (!config.registry_listener.is_empty() && service.name != WEBHOOK)
         .then(|| service.registry())
         .transpose()
         .map_err(io::Error::other)?;
     shard.rest.registry.replace(registry.as_ref().map(Rc::downgrade).unwrap_or_default());
-    let needs_login = service.cluster().map_or(true, |cluster| cluster.needs_login());
-    let reserved = Arc::new(service.reserve(needs_login).await?);
     let budgets = Budgets::new(
         config.rest_body_max_bytes as usize,
         config.rest_consumers_max as usize,
         config.rest_readers_max as usize,
     );
     let connections_max = CONNECTIONS_MAX + budgets.connections_max();
-    let Service { name, at, second, .. } = service;
-    let listeners = service.listeners.clone();
-    let here = move |shard: &Rc<Shard>| Service {
-        name,
-        at,
-        second,
-        shard: shard.clone(),
-        listeners: listeners.clone(),
-    };
     // Any shard may have a request's instance, so all proxies exist before one listens.
-    let own = here.clone();
-    let create = move |shard: &Rc<Shard>| ready(create(&own(shard), budgets.clone()));
+    let here = on_any_shard(&service);
+    let create = move |shard: &Rc<Shard>| ready(create(&here(shard), budgets.clone()));
     shard.router.call_all(shard, create).await.into_iter().collect::<io::Result<()>>()?;
-    let listen = move |shard: &Rc<Shard>| ready(listen(&here(shard), &reserved, connections_max));
-    shard.router.call_all(shard, listen).await.into_iter().collect::<io::Result<()>>()?;
+    let mut reservations = Vec::new();
+    for listener in listeners(shard, &service.listeners) {
+        match open(&listener, connections_max).await {
+            Ok(reserved) => reservations.push(reserved),
+            Err(problem) => warn!("no {}: {problem}", listener.name),
+        }
+    }
     pending().await
+}
+
+fn on_any_shard(service: &Service) -> impl Fn(&Rc<Shard>) -> Service + Clone + Send + use<> {
+    let (Service { name, at, second, .. }, listeners) = (service, service.listeners.clone());
+    let (name, at, second) = (*name, *at, *second);
+    move |shard| Service { name, at, second, shard: shard.clone(), listeners: listeners.clone() }
+}
+
+/// Makes the proxies of all shards listen at the service's address.
+async fn open(service: &Service, connections_max: usize) -> io::Result<Arc<AddressReservation>> {
+    let needs_login =
+        service.name == WEBHOOK || service.cluster().map_or(true, |it| it.needs_login());
+    let (shard, reserved) = (&service.shard, Arc::new(service.reserve(needs_login).await?));
+    let (here, own) = (on_any_shard(service), reserved.clone());
+    let listen = move |shard: &Rc<Shard>| ready(listen(&here(shard), &own, connections_max));
+    shard.router.call_all(shard, listen).await.into_iter().collect::<io::Result<()>>()?;
+    // The listener for endpoints opens last, and so is the one that senders are given.
+    shard.rest.endpoints_url.replace(Some(public_url(service, reserved.address())));
+    Ok(reserved)
+}
+
+/// Returns the URL at which senders are likely to reach the socket that is bound to `bound`.
+fn public_url(service: &Service, bound: SocketAddr) -> String {
+    let advertised = service.shard.config.rest_advertised_url.trim_end_matches('/');
+    if service.name != WEBHOOK && !advertised.is_empty() {
+        return advertised.to_owned();
+    }
+    let authority = match service.listeners.first().filter(|_| bound.ip().is_unspecified()) {
+        Some(kafka) => join_address(&kafka.advertised_host, bound.port()),
+        None => bound.to_string(),
+    };
+    format!("{}://{authority}", if service.at.has_tls { "https" } else { "http" })
 }
 
 fn create(service: &Service, budgets: Budgets) -> io::Result<()> {
@@ -125,7 +163,10 @@ fn listen(
     server.connections_max = share.clamp(SHARD_CONNECTIONS_MIN, connections_max);
     // Its requests are clients' records, and the background queue may get only a tenth of a core.
     server.queue = Queue::Client;
-    let serving = proxy.listen(service.listen_on(reserved)?, server);
+    let serving = match (service.name, service.listen_on(reserved)?) {
+        (WEBHOOK, listener) => proxy.listen_for_endpoints(listener, server),
+        (_, listener) => proxy.listen(listener, server),
+    };
     let closing = shard.lifecycle.closing.notified();
     let serving = async move {
         race(serving, closing).await;
@@ -136,7 +177,7 @@ fn listen(
 
 /// Finishes the requests in progress, and has the instances leave their groups.
 pub(in crate::server) async fn stop(shard: &Rc<Shard>) {
-    if shard.config.rest_listener.is_empty() {
+    if !shard.config.has_rest_proxy() {
         return;
     }
     let stop = |shard: &Rc<Shard>| {

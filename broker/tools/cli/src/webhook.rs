@@ -1,14 +1,18 @@
 //! `ringlane webhook`: the endpoints of the REST proxy that take records without a login.
 
+mod survey;
+
 use std::path::PathBuf;
 
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand, ValueEnum};
 use ringlane_client::webhooks::{
     CreateEndpoint, EndpointInfo, ListEndpoints, RevokeEndpoint, RotateEndpoint, Scheme, Secret,
 };
 use ringlane_client::{Client, manage};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::amounts::{Unit, amount};
 use crate::connect::Connect;
@@ -16,15 +20,17 @@ use crate::failure::Failure;
 use crate::output::{print_json, print_line, tell};
 use crate::rows::{Rows, time};
 use crate::user::read_password;
+use survey::Survey;
 
 /// Let a sender without a login, such as GitHub or Stripe, write to one topic.
 ///
-/// An endpoint is a URL of the REST proxy (ringlane.rest.listener). It stores each request's body
-/// as one record, with the ACLs and quotas of one user. A secret in the URL guards it, or the
-/// sender's signature.
+/// An endpoint is a URL at ringlane.webhook.listener or ringlane.rest.listener. It stores each
+/// request's body as one record, with the ACLs and quotas of one user. A secret in the URL or in a
+/// header guards it, or the sender's signature.
 #[derive(Args)]
 #[command(after_help = "Examples:
   ringlane webhook create otel --topic logs --user otel             the URL has a secret
+  ringlane webhook create grafana --topic alerts --user grafana --scheme bearer
   ringlane webhook create github --topic github --user github --scheme github
   ringlane webhook create stripe --topic payments --user stripe --scheme stripe --secret-file whsec
   ringlane webhook rotate otel --keep-old 1h
@@ -38,7 +44,7 @@ pub struct Webhook {
 
 #[derive(Subcommand, Clone)]
 enum Command {
-    /// Create an endpoint, and print its path and its secret. They are not shown again.
+    /// Create an endpoint, and print its URL and its secret. They are not shown again.
     Create {
         #[command(flatten)]
         common: Common,
@@ -52,7 +58,7 @@ enum Command {
         #[arg(long, default_value = "url", ignore_case = true)]
         scheme: SchemeName,
     },
-    /// List the endpoints, without their secrets.
+    /// List the endpoints, with their deliveries and failures since each broker started.
     List(Rows),
     /// Replace the secret of an endpoint.
     Rotate {
@@ -92,6 +98,13 @@ enum SchemeName {
     Github,
     /// The header Stripe-Signature signs a time and the body.
     Stripe,
+    /// The header Authorization has `Bearer SECRET`, as Grafana and OTLP exporters can send.
+    Bearer,
+    /// The header X-Gitlab-Token has the secret.
+    Gitlab,
+    /// Standard Webhooks and Svix: the header webhook-signature signs an id, a time and the body.
+    #[value(alias = "svix")]
+    Standard,
 }
 
 impl Webhook {
@@ -119,18 +132,21 @@ async fn run(client: Client, command: Command) -> Result<(), Failure> {
                 SchemeName::Url => Scheme::Url,
                 SchemeName::Github => Scheme::GitHub,
                 SchemeName::Stripe => Scheme::Stripe,
+                SchemeName::Bearer => Scheme::Bearer,
+                SchemeName::Gitlab => Scheme::GitLab,
+                SchemeName::Standard => Scheme::Standard,
             };
             call.secret = common.secret(&client, call.scheme)?;
             let info = manage::call(&client, &call).await?;
             let EndpointInfo { name, topic, principal, .. } = &info;
             let summary = format!("created {name}, which writes to {topic} as {principal}");
-            common.report(&info, &call.secret, summary)
+            common.report(&info, &call.secret, summary, &Survey::take(&client).await)?;
+            if let Some(advice) = advice(info.scheme).filter(|_| !common.rows.json) {
+                tell(advice);
+            }
+            Ok(())
         }
-        Command::List(rows) => {
-            let all = manage::call(&client, &ListEndpoints::default()).await?;
-            let columns = "name topic principal may_write scheme secret_time_ms old_expiry_time_ms";
-            rows.print(columns, all.iter().map(|info| json!(info)))
-        }
+        Command::List(rows) => list(&client, rows).await,
         Command::Rotate { common, keep_old } => {
             let all = manage::call(&client, &ListEndpoints::default()).await?;
             let found = all.iter().find(|info| info.name == common.name);
@@ -145,7 +161,7 @@ async fn run(client: Client, command: Command) -> Result<(), Failure> {
                 true => format!("not rotated: {} already has this secret", info.name),
                 false => format!("rotated {}; its old secret {old}", info.name),
             };
-            common.report(&info, &call.secret, summary)
+            common.report(&info, &call.secret, summary, &Survey::take(&client).await)
         }
         Command::Revoke { name } => {
             let mut call = RevokeEndpoint::default();
@@ -155,6 +171,45 @@ async fn run(client: Client, command: Command) -> Result<(), Failure> {
                 false => Err(absent(&call.name)),
             }
         }
+    }
+}
+
+async fn list(client: &Client, rows: Rows) -> Result<(), Failure> {
+    let all = manage::call(client, &ListEndpoints::default()).await?;
+    let survey = Survey::take(client).await;
+    let row = |info: &EndpointInfo| {
+        let mut row = json!(info);
+        if let Value::Object(counts) = json!(survey.deliveries(&info.name)) {
+            counts.into_iter().for_each(|(field, value)| row[field] = value);
+        }
+        if info.is_topic_missing && !rows.json {
+            row["topic"] = json!(format!("{} (missing)", info.topic));
+        }
+        row
+    };
+    if !all.is_empty() {
+        survey.warn_if_unserved();
+        survey.warn_if_partial();
+    }
+    let columns = "name topic principal may_write scheme secret_time_ms old_expiry_time_ms stored \
+                   rejected failed last_stored_time_ms last_error_time_ms last_error";
+    rows.print(columns, all.iter().map(row))
+}
+
+/// Returns what to enter at the sender.
+fn advice(scheme: Scheme) -> Option<&'static str> {
+    match scheme {
+        Scheme::GitHub => Some(
+            "at GitHub, choose the content type application/json: its default is a form, which \
+             would be stored as it is",
+        ),
+        Scheme::Bearer => Some("the sender needs the header `Authorization: Bearer SECRET`"),
+        Scheme::GitLab => Some("at GitLab, enter the secret as the webhook's secret token"),
+        Scheme::Standard => Some(
+            "if the sender chooses its own signing secret, pass that to `ringlane webhook rotate` \
+             with --secret-file",
+        ),
+        _ => None,
     }
 }
 
@@ -176,17 +231,28 @@ impl Common {
         }
         let mut random = [0; 24];
         client.reactor().fill_secure(&mut random);
+        if scheme == Scheme::Standard {
+            return Ok(Secret(format!("whsec_{}", BASE64_STANDARD.encode(random))));
+        }
         Ok(Secret(random.map(|byte| format!("{byte:02x}")).concat()))
     }
 
     /// Prints only a secret that was generated, since the output of a script often goes to a log.
-    fn report(&self, info: &EndpointInfo, secret: &Secret, summary: String) -> Result<(), Failure> {
+    fn report(
+        &self,
+        info: &EndpointInfo,
+        secret: &Secret,
+        summary: String,
+        survey: &Survey,
+    ) -> Result<(), Failure> {
         let EndpointInfo { name, topic, principal, .. } = info;
         let generated = self.given_secret.is_none().then_some(secret.0.as_str());
         let path = match info.scheme {
             Scheme::Url => format!("/endpoints/{name}/{}", generated.unwrap_or("SECRET")),
             _ => format!("/endpoints/{name}"),
         };
+        let url = survey.url().map(|base| format!("{base}{path}"));
+        survey.warn_if_unserved();
         if !info.may_write {
             tell(format!(
                 "ringlane: senders get 403 unless an ACL lets {principal} write from their host; \
@@ -196,10 +262,12 @@ impl Common {
         if self.rows.json {
             let mut row = json!(info);
             (row["path"], row["secret"]) = (json!(path), json!(generated));
+            row["url"] = json!(url);
             return print_json(&row);
         }
         print_line(summary)?;
         print_line(format!("path: {path}"))?;
+        url.map_or(Ok(()), |url| print_line(format!("url: {url}")))?;
         let key = generated.filter(|_| info.scheme != Scheme::Url);
         key.map_or(Ok(()), |key| print_line(format!("secret: {key}")))
     }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use ringlane_batch::{
     BatchBuilder, BatchFields, BatchView, Codec, Header, ProducerEpoch, ProducerId, Record,
-    Sequence,
+    Sequence, stamp_producer,
 };
 use ringlane_reactor::{Instant, Notified, Notify};
 
@@ -182,6 +182,14 @@ impl Batch {
         Some(Delivery { outcome: self.outcome.clone(), index, notified: None })
     }
 
+    /// Makes a new batch the one in `bytes`, which has one record and no producer.
+    pub(super) fn fill(&mut self, bytes: Bytes) -> Delivery {
+        assert_eq!(self.record_count, 0, "only a new batch is filled");
+        (self.record_count, self.len_bytes) = (1, bytes.len());
+        self.content = Content::Sealed(bytes, None);
+        Delivery { outcome: self.outcome.clone(), index: 0, notified: None }
+    }
+
     pub(super) fn record_count(&self) -> i32 {
         self.record_count
     }
@@ -199,7 +207,7 @@ impl Batch {
         let bytes = match std::mem::replace(&mut self.content, placeholder) {
             Content::Open(builder) => builder.finish(&fields),
             Content::Sealed(bytes, sealed_as) if sealed_as == stamp => bytes,
-            Content::Sealed(bytes, _) => restamp(&bytes, self.codec, &fields),
+            Content::Sealed(bytes, _) => restamp(&bytes, &fields),
         };
         self.content = Content::Sealed(bytes.clone(), stamp);
         bytes
@@ -305,11 +313,12 @@ fn fields(stamp: Option<Stamp>, is_transactional: bool) -> BatchFields {
     BatchFields { producer, is_transactional, ..Default::default() }
 }
 
-/// The same records under another identity. Rare: after a batch before it was given up.
-fn restamp(bytes: &[u8], codec: Codec, fields: &BatchFields) -> Bytes {
-    let mut builder = BatchBuilder::new(codec);
-    for_each_record(bytes, |_, record| append_record(&mut builder, record));
-    builder.finish(fields)
+/// The same records under another identity: after a batch before it was given up, or if it was
+/// compressed before it had one.
+fn restamp(bytes: &[u8], fields: &BatchFields) -> Bytes {
+    let mut bytes = bytes.to_vec();
+    stamp_producer(&mut bytes, fields.producer);
+    bytes.into()
 }
 
 /// Hands out the records of a batch of this producer's own, with their index.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use ringlane_batch::TimestampMs;
+use ringlane_batch::{Codec, TimestampMs};
 use ringlane_reactor::Instant;
 use ringlane_wire::ErrorCode;
 
@@ -147,7 +147,6 @@ impl State {
         timestamp: TimestampMs,
     ) -> (Delivery, bool) {
         let ProducerConfig { batch_bytes, codec, .. } = shared.config;
-        let form = (codec, self.transaction.is_some());
         let index = self.topics[topic].first_queue[partition];
         let queue = &mut self.queues[index];
         let batch_bytes = queue.batch_bytes(batch_bytes);
@@ -158,14 +157,29 @@ impl State {
                 return (delivery, last.len_bytes() >= batch_bytes);
             }
         }
-        let now = shared.client.reactor().now();
+        let fill = |batch: &mut Batch| {
+            batch.append(record, timestamp, batch_bytes).expect("an open batch takes a record")
+        };
+        (self.push_batch(shared, (topic, partition), codec, fill), true)
+    }
+
+    /// Queues a new batch, into which `fill` puts the first record.
+    pub(super) fn push_batch(
+        &mut self,
+        shared: &Shared,
+        (topic, partition): (&str, usize),
+        codec: Codec,
+        fill: impl FnOnce(&mut Batch) -> Delivery,
+    ) -> Delivery {
+        let (form, now) = ((codec, self.transaction.is_some()), shared.client.reactor().now());
+        let index = self.topics[topic].first_queue[partition];
+        let queue = &mut self.queues[index];
         let batch = queue.push(|number| Batch::new(number, partition as i32, form, now));
-        let delivery = batch.append(record, timestamp, batch_bytes);
-        let delivery = delivery.expect("an open batch takes its first record");
+        let delivery = fill(batch);
         self.buffered_bytes += batch.len_bytes();
         self.batch_count += 1;
         self.active.insert(index);
-        (delivery, true)
+        delivery
     }
 
     /// Takes in what became of a batch that was sent.

@@ -1,5 +1,6 @@
 //! `POST /endpoints/NAME`: a webhook whose sender has no login, but the endpoint's secret.
 
+use std::cell::Cell;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
@@ -10,6 +11,7 @@ use ringlane_http::Request;
 use super::webhook::{Stored, Webhook};
 use crate::body::Body;
 use crate::caller::Caller;
+use crate::deliveries::Outcome;
 use crate::endpoint::Endpoint;
 use crate::error::{self, Error, Result};
 use crate::host::Identity;
@@ -22,6 +24,12 @@ const MECHANISM: &str = "HTTP-ENDPOINT";
 /// Anyone can hold memory with a body that is not verified yet. GitHub itself waits only 10 s.
 const UNVERIFIED_TIMEOUT: Duration = Duration::from_secs(15);
 
+/// The headers in which well-known senders name the event and its delivery, which their bodies
+/// lack. An endpoint stores them unless the query has `headers`.
+const SENDERS_HEADERS: &str = "x-github-event,x-github-delivery,x-gitlab-event,x-gitlab-event-uuid,\
+    idempotency-key,webhook-id,svix-id,x-shopify-topic,x-shopify-webhook-id,x-event-key,\
+    x-request-uuid";
+
 /// A request to the endpoint `name`, which may not exist.
 pub(crate) struct Delivery<'a> {
     service: &'a Service,
@@ -30,6 +38,8 @@ pub(crate) struct Delivery<'a> {
     name: &'a str,
     /// The segments after the name.
     path: &'a [&'a str],
+    /// Why the sender has not proven the secret of an endpoint that exists.
+    rejection: Cell<Option<&'static str>>,
 }
 
 impl<'a> Delivery<'a> {
@@ -38,52 +48,77 @@ impl<'a> Delivery<'a> {
         name: &'a str,
         path: &'a [&'a str],
     ) -> Self {
-        Self { service, request, address: login::address_of(request), name, path }
+        let (address, rejection) = (login::address_of(request), Cell::new(None));
+        Self { service, request, address, name, path, rejection }
     }
 
-    /// Returns the endpoint as it is now, if the URL is right. A signature is yet to be checked.
+    /// Returns the endpoint as it is now, if the URL is right. A token in a header or a signature
+    /// is yet to be checked.
     pub(crate) fn check_url(&self) -> Result<Endpoint> {
         // An unknown name is not logged, because it may be a secret in the wrong place.
         let Some(endpoint) = self.service.host.endpoint(self.name) else {
             self.service.host.audit_failed_login(self.address, MECHANISM, "no such endpoint");
             return Err(forbidden());
         };
-        let now_ms = self.service.reactor.wall_clock_ms();
-        let is_secret = |segment: &&str| endpoint.has_url_secret(segment, now_ms);
-        if endpoint.scheme == Scheme::Url && !self.path.first().is_some_and(is_secret) {
-            return Err(self.reject("wrong secret"));
+        if endpoint.scheme == Scheme::Url {
+            self.check_token(&endpoint)?;
         }
         Ok(endpoint)
     }
 
-    pub(crate) async fn produce(&self, body: &mut Body) -> Result<Stored> {
-        let endpoint = self.check_url()?;
-        match (endpoint.scheme, self.path) {
-            (Scheme::Url, [secret, below @ ..]) => {
-                self.produce_with_secret(&endpoint, (secret, below), body).await
+    /// Returns the secret that the request has sent, and the path below the endpoint's.
+    fn check_token(&self, endpoint: &Endpoint) -> Result<(&'a str, &'a [&'a str])> {
+        let header = |name| self.request.headers().get(name)?.to_str().ok();
+        let sent = match endpoint.scheme {
+            Scheme::Url => self.path.split_first().map(|(token, below)| (*token, below)),
+            Scheme::Bearer => header("authorization").and_then(bearer).zip(Some(self.path)),
+            Scheme::GitLab => header("x-gitlab-token").zip(Some(self.path)),
+            _ => None,
+        };
+        match sent {
+            Some((token, _))
+                if !endpoint.has_token(token, self.service.reactor.wall_clock_ms()) =>
+            {
+                Err(self.reject("wrong secret"))
             }
-            _ => self.produce_signed(endpoint.scheme, body).await,
+            sent => sent.ok_or_else(|| self.reject("missing secret")),
         }
     }
 
-    async fn produce_with_secret(
-        &self,
-        endpoint: &Endpoint,
-        (secret, below): (&str, &[&str]),
-        body: &mut Body,
-    ) -> Result<Stored> {
+    /// Stores the request, and counts it for its endpoint.
+    pub(crate) async fn produce(&self, body: &mut Body) -> Result<Stored> {
+        let stored = match self.check_url() {
+            Ok(endpoint) if endpoint.takes_token() => {
+                self.produce_with_token(&endpoint, body).await
+            }
+            Ok(endpoint) => self.produce_signed(endpoint.scheme, body).await,
+            Err(error) if self.rejection.get().is_none() => return Err(error),
+            Err(error) => Err(error),
+        };
+        let outcome = match (&stored, self.rejection.get()) {
+            (Ok(_), _) => Outcome::Stored,
+            (Err(_), Some(reason)) => Outcome::Rejected(reason),
+            (Err(error), None) => Outcome::Failed(error),
+        };
+        self.service.deliveries.count(self.name, outcome, self.service.reactor.wall_clock_ms());
+        stored
+    }
+
+    async fn produce_with_token(&self, endpoint: &Endpoint, body: &mut Body) -> Result<Stored> {
+        let (token, below) = self.check_token(endpoint)?;
         let (service, caller) = (self.service, self.caller(endpoint));
-        let webhook = Webhook::describe(self.request, below, body.decode(self.request).is_ok())?;
+        let webhook = Webhook::describe(self.request, below, Some(body), SENDERS_HEADERS)?;
         let account = caller.accounts.bytes.for_topic(&endpoint.topic);
         let body = body.read(&account, service.config.body_bytes_max).await?;
         // A slow upload must not outlast a revocation.
         let now = self.check_url()?;
         if (now.scheme, &now.topic, &now.principal)
-            != (Scheme::Url, &endpoint.topic, &endpoint.principal)
+            != (endpoint.scheme, &endpoint.topic, &endpoint.principal)
         {
             return Err(self.reject("revoked secret"));
         }
-        webhook.store((service, &caller), &endpoint.topic, body, Some(secret)).await
+        self.check_token(&now)?;
+        webhook.store((service, &caller), &endpoint.topic, body, Some(token)).await
     }
 
     /// The body is not decompressed, because the signature covers the bytes that were sent.
@@ -106,13 +141,14 @@ impl<'a> Delivery<'a> {
         let (key, value) = service.convert(len_bytes, verify).await?;
         let key = key.ok_or_else(|| self.reject("wrong signature"))?;
         if is_expired {
-            let message = "The signature is older than five minutes. Check the clocks.".to_owned();
+            let message =
+                "The signature's time is over five minutes off. Check the clocks.".to_owned();
             return Err(Error { message, ..self.reject("expired signature") });
         }
         let caller = self.caller(&endpoint);
         let charge = caller.accounts.bytes.for_topic(&endpoint.topic).take(len_bytes)?;
         drop(unverified);
-        let webhook = Webhook::describe(self.request, self.path, false)?;
+        let webhook = Webhook::describe(self.request, self.path, None, SENDERS_HEADERS)?;
         webhook.store((service, &caller), &endpoint.topic, (value, charge), Some(&key.0)).await
     }
 
@@ -121,12 +157,19 @@ impl<'a> Delivery<'a> {
         self.service.caller(identity, Some(MECHANISM))
     }
 
-    /// Only the audit log gets the reason.
-    fn reject(&self, reason: &str) -> Error {
+    /// Only the audit log and `webhook list` get the reason.
+    fn reject(&self, reason: &'static str) -> Error {
+        self.rejection.set(Some(reason));
         let reason = format!("{reason} for the endpoint {}", self.name);
         self.service.host.audit_failed_login(self.address, MECHANISM, &reason);
         forbidden()
     }
+}
+
+/// Returns the token in the value of an `Authorization` header (RFC 6750).
+fn bearer(value: &str) -> Option<&str> {
+    let (scheme, token) = value.split_once(' ')?;
+    scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
 }
 
 fn forbidden() -> Error {

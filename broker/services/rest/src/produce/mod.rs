@@ -11,7 +11,7 @@ pub(crate) mod webhook;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use ringlane_batch::Header;
+use ringlane_batch::{Codec, Header};
 use ringlane_client::{Acknowledged, ProducerRecord, TopicInfo};
 use ringlane_schemas::framing::{self, SchemaId};
 use ringlane_wire::ErrorCode;
@@ -31,6 +31,9 @@ const PENDING_BYTES_MAX: usize = 512 << 10;
 /// What a request counts for beside its records. Small ones that wait for an offline topic thus
 /// reach their limit before they have taken all connections.
 const REQUEST_OVERHEAD_BYTES: usize = 48 << 10;
+
+/// A smaller record shares its batch with others, even if it has arrived compressed.
+const SHARED_BATCH_BYTES_MAX: usize = 16 << 10;
 
 /// How the JSON of a key or a value becomes bytes.
 #[derive(Clone)]
@@ -54,6 +57,8 @@ struct Outgoing {
     value: Option<Vec<u8>>,
     headers: Vec<(String, Option<Vec<u8>>)>,
     timestamp: Option<i64>,
+    /// Its sender has compressed it, and may have relied on that to fit `max.message.bytes`.
+    was_compressed: bool,
 }
 
 impl Encoding {
@@ -152,7 +157,13 @@ impl Outgoing {
         let (key, value, headers) =
             (self.key.as_deref(), self.value.as_deref(), Vec::from_iter(headers));
         let record = ProducerRecord { key, value, headers: &headers, timestamp: self.timestamp };
-        let delivery = writer.producer().send(topic, self.partition, &record).await;
+        let (producer, partition) = (writer.producer(), self.partition);
+        let delivery = if self.was_compressed && self.len_bytes() > SHARED_BATCH_BYTES_MAX {
+            // As the sender has. It is also the one codec that every consumer can read.
+            Box::pin(producer.send_compressed(topic, partition, &record, Codec::Gzip)).await
+        } else {
+            producer.send(topic, partition, &record).await
+        };
         let delivery = delivery.inspect_err(|_| writer.has_failed.set(true))?;
         let (writer, topic) = (writer.clone(), topic.clone());
         Ok(async move {

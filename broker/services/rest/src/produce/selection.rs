@@ -23,8 +23,9 @@ const HARMLESS_PARTS: &str = "idempotency paypal-auth-algo";
 /// that of the value.
 const EXPLICIT_ENDS: &str = "key uri url referer original-path replaced-path forwarded-path \
     honeycomb-team content-length transfer-encoding";
-/// These describe the event: attributes of CloudEvents, and Bitbucket's event type.
-const EVENT_HEADERS: [&str; 3] = ["ce-partitionkey", "ce-sessionid", "x-event-key"];
+/// These describe the event: attributes of CloudEvents, Bitbucket's event type, and GitLab's id.
+const EVENT_HEADERS: [&str; 4] =
+    ["ce-partitionkey", "ce-sessionid", "x-event-key", "idempotency-key"];
 
 /// Returns the record without its value, and the headers that a pattern matches but leaves out. The
 /// record has `content-encoding` exactly if the value does.
@@ -32,6 +33,7 @@ pub(super) fn select(
     query: &Query,
     headers: &HeaderMap,
     is_decoded: bool,
+    default_headers: &str,
 ) -> Result<(Outgoing, Vec<String>)> {
     parameters::check_spelling(query, &PARAMETERS)?;
     let key = match (query.get("key"), query.get("key_header")) {
@@ -45,7 +47,9 @@ pub(super) fn select(
         return Err(Error::new(error::BAD_REQUEST, "The key is not UTF-8."));
     }
     let lists = query.iter().filter(|(name, _)| *name == "headers");
-    let patterns = lists.flat_map(|(_, list)| list.split(',')).map(str::trim);
+    let default = query.get("headers").is_none().then_some(default_headers);
+    let lists = lists.map(|(_, list)| list).chain(default);
+    let patterns = lists.flat_map(|list| list.split(',')).map(str::trim);
     let mut names = Vec::new();
     let mut prefixes = Vec::new();
     for pattern in patterns.filter(|pattern| !pattern.is_empty()) {
@@ -105,6 +109,10 @@ mod tests {
 
     /// Returns the key and the headers of the record.
     fn describe_with(query: &str) -> Result<String> {
+        describe_with_default(query, "")
+    }
+
+    fn describe_with_default(query: &str, default_headers: &str) -> Result<String> {
         let mut headers = HeaderMap::new();
         for (name, value) in [
             ("x-event", "push"),
@@ -127,7 +135,7 @@ mod tests {
             headers.append(name, value.parse().unwrap());
         }
         let query = Query::of(&format!("/?{query}").parse().unwrap());
-        let (Outgoing { key, headers, .. }, _) = select(&query, &headers, true)?;
+        let (Outgoing { key, headers, .. }, _) = select(&query, &headers, true, default_headers)?;
         let values = key.into_iter().chain(headers.into_iter().filter_map(|(_, value)| value));
         Ok(String::from_utf8(Vec::from_iter(values).join(&b' ')).unwrap())
     }
@@ -142,6 +150,13 @@ mod tests {
         for wrong in ["key=a&key_header=x-event", "headers=x-*-event", "key=%FF"] {
             assert!(describe_with(wrong).is_err(), "{wrong}");
         }
+    }
+
+    #[test]
+    fn the_default_headers_apply_unless_the_query_has_its_own() {
+        let stored = |query| describe_with_default(query, "x-event,absent").unwrap();
+        let queries = ["key=a", "headers=x-hub-*", "headers="];
+        assert_eq!(queries.map(stored), ["a push tag", "sum", ""]);
     }
 
     #[test]

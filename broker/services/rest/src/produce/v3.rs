@@ -430,6 +430,7 @@ impl Record {
             key: encode(self.key, keys)?,
             value: encode(self.value, values)?,
             headers: self.headers.0.into_iter().map(header).collect::<Result<_>>()?,
+            was_compressed: false,
             timestamp: Some(self.timestamp.map(time).transpose()?.unwrap_or(now_ms)),
         })
     }

@@ -41,21 +41,31 @@ pub(crate) async fn produce(
 ) -> Result<Stored> {
     if let [secret, ..] = below
         && let Some(endpoint) = service.host.endpoint(topic)
-        && endpoint.has_url_secret(secret, service.reactor.wall_clock_ms())
+        && endpoint.has_token(secret, service.reactor.wall_clock_ms())
     {
         // The record's path would have the secret.
         return Err(Error::new(error::NO_ROUTE, "An endpoint's path begins with /endpoints/."));
     }
-    let webhook = Webhook::describe(request, below, body.decode(request).is_ok())?;
+    let webhook = Webhook::describe(request, below, Some(body), "")?;
     let account = caller.accounts.bytes.for_topic(topic);
     let body = body.read(&account, service.config.body_bytes_max).await?;
     webhook.store((service, caller), topic, body, None).await
 }
 
 impl Webhook {
-    pub(super) fn describe(request: &Request, below: &[&str], is_decoded: bool) -> Result<Self> {
+    /// Makes `body` decompress, if there is one and it can. `default_headers` stands for a missing
+    /// parameter `headers`.
+    pub(super) fn describe(
+        request: &Request,
+        below: &[&str],
+        mut body: Option<&mut Body>,
+        default_headers: &str,
+    ) -> Result<Self> {
         let (query, headers) = (Query::of(request.uri()), request.headers());
-        let (mut record, omitted) = selection::select(&query, headers, is_decoded)?;
+        let is_decoded = body.as_mut().is_some_and(|body| body.decode(request).is_ok());
+        let (mut record, omitted) =
+            selection::select(&query, headers, is_decoded, default_headers)?;
+        record.was_compressed = body.is_some_and(|body| body.inflates());
         if !below.is_empty() {
             record.headers.push((PATH_HEADER.into(), Some(format!("/{}", below.join("/")).into())));
         }

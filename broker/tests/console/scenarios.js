@@ -210,6 +210,8 @@ async function changes(user, page) {
   await user.sees("2 h");
   await user.click("Edit");
   await user.submit({ value: "soon" }, "Save");
+  await user.dialog.getByRole("alert").waitFor();
+  await user.submit({ value: "-5" }, "Save");
   await user.sees("INVALID_CONFIG");
   await user.submit({ value: "10800000" }, "Save");
   await user.sees("3 h");
@@ -404,7 +406,104 @@ async function appearance(user, page) {
   }
 }
 
+async function resending(user, page) {
+  ringlane("topic create dead --partitions 3");
+  ringlane("topic create retried --partitions 1 --config max.message.bytes=20000");
+  const headers = [
+    { key: "cause", value: MARKUP },
+    { key: "cause", value: null },
+    { key: "trace", value_base64: "AP8=" },
+  ];
+  // It fits the topic `retried` only while it is compressed.
+  const large = { partition: 2, key: "large", value: "long ".repeat(20_000), headers: [] };
+  const binary = { partition: 2, key_base64: "/wA=", value_base64: "AAAAAAH/", headers };
+  const records = [binary, { partition: 2, key: "tombstone", value: null }, large];
+  const lines = records.map((it) => JSON.stringify(it)).join("\n");
+  ringlane("produce dead --json --partition 2 --compression zstd", lines);
+  const resend = async (offset, values) => {
+    await user.click(`${offset}`);
+    await user.click("Send again");
+    await user.submit(values, "Send", user.dialog.last());
+  };
+  await user.open("#topic?name=dead");
+  await resend(0, { to: "nowhere" });
+  await user.dialog.last().getByRole("alert").waitFor();
+  await user.checkAccessibility();
+  await user.open("#topic?name=dead");
+  for (const offset of [0, 1, 2]) {
+    await resend(offset, { to: "retried" });
+    await user.sees(`Written to retried, partition 0, at offset ${offset}.`);
+  }
+  await resend(0, {});
+  await user.sees("Written to dead, partition 2, at offset 3.");
+  const contents = (it) => [stored(it, "key"), stored(it, "value"), it.headers];
+  const originals = consume("dead").map(contents);
+  assert.deepEqual(originals[0], ["ff00", "0000000001ff", headers]);
+  assert.deepEqual(consume("retried").map(contents), originals.slice(0, 3));
+  assert.deepEqual(originals[3], originals[0]);
+}
+
+async function registering(user, page) {
+  const avro = (...fields) => JSON.stringify({ type: "record", name: "Bill", fields });
+  const [id, total] = ["id", "total"].map((name) => ({ name, type: "long" }));
+  const versions = () => JSON.parse(ringlane("schema list --json"));
+  await user.open("#schemas");
+  await user.click("Register schema");
+  await user.submit({ subject: "bills-value", text: "{" }, "Register", user.dialog);
+  await user.dialog.getByRole("alert").waitFor();
+  await user.submit({ text: avro(id) }, "Register", user.dialog);
+  await page.getByRole("link", { name: "bills-value" }).click();
+  const before = versions();
+  await user.click("Register version");
+  await user.submit({ text: avro(id, { ...total, default: 0 }) }, "Check compatibility");
+  await user.sees("This schema is compatible.");
+  await user.submit({ text: avro(id, total) }, "Register", user.dialog);
+  await user.sees("This schema is not compatible.");
+  await user.dialog.locator("pre").getByText("total").waitFor();
+  await user.checkAccessibility();
+  assert.deepEqual(versions(), before);
+  await user.click("Cancel");
+  await user.change("Set compatibility", { level: "FORWARD" }, "Save");
+  await user.change("Register version", { text: avro(id, total) }, "Register");
+  await user.sees("4 lines added, 0 removed");
+  const level = await fetch(`${process.env.RINGLANE_REGISTRY}/config/bills-value`);
+  assert.equal((await level.json()).compatibilityLevel, "FORWARD");
+}
+
+/** Prepares `offline`. Each partition of the topic gets three records, of which a group reads one. */
+async function halves() {
+  ringlane("topic create halves --partitions 2");
+  for (const partition of [0, 1]) ringlane(`produce halves --partition ${partition}`, "a\nb\nc");
+  ringlane("group reset half --topic halves --to 1");
+}
+
+async function offline(user, page) {
+  await user.open("#topics?q=halves");
+  await page.getByRole("row", { name: /halves.* ≥ 3 ≥ \d+/ }).waitFor();
+  await user.open("#groups");
+  await page.getByRole("row", { name: /half .* ≥ 2/ }).waitFor();
+  await page.getByRole("link", { name: "half", exact: true }).click();
+  await user.sees("Members");
+  await user.sees("≥ 2");
+}
+
 async function readOnly(user, page) {
+  await user.open("#subject?name=bills-value");
+  await user.sees("lines added");
+  assert.equal(await page.getByRole("button", { name: /Register|Set/ }).count(), 0);
+  await user.open("#topic?name=dead");
+  await user.click("0");
+  await user.dialog.getByText("cause").first().waitFor();
+  assert.equal(await page.getByRole("button", { name: "Send again" }).count(), 0);
+  const changes = [
+    ["record/resend?topic=dead&partition=2&offset=0", { topic: "dead" }],
+    ["schema?subject=new", { schema_type: "AVRO", text: '"int"', references: [] }],
+    ["compatibility?subject=bills-value&level=NONE", {}],
+  ];
+  for (const [path, data] of changes) {
+    const response = await page.request.post(`${process.env.CONSOLE}api/${path}`, { data });
+    assert.match(`${response.status()} ${await response.text()}`, /^403 .*read-only/);
+  }
   await user.open("#topic?name=orders");
   await user.sees("fresh bread");
   assert.equal(await page.getByRole("button", { name: /Delete|Empty|Produce|Add/ }).count(), 0);
@@ -443,6 +542,22 @@ async function secured(user, page) {
   await user.open("#schemas");
   await user.sees("orders-value");
   assert.equal(await page.locator("tbody tr").count(), 1);
+  // The reader may change none of what it sees.
+  await page.getByRole("link", { name: "orders-value" }).click();
+  for (const [opener, verb] of [
+    ["Set compatibility", "Save"],
+    ["Register version", "Register"],
+  ]) {
+    await user.click(opener);
+    await user.click(verb, user.dialog);
+    await user.dialog.getByText(/permission|denied/i).waitFor();
+    await user.click("Cancel");
+  }
+  await user.open("#topic?name=orders");
+  await page.locator("tbody tr").getByRole("button").first().click();
+  await user.click("Send again");
+  await user.click("Send", user.dialog.last());
+  await user.sees("You lack the permission");
   await user.open("#topic?name=odd");
   await user.sees("You lack the permission");
   await user.click("Log out");
@@ -481,6 +596,10 @@ const all = {
   maintenance,
   changes,
   producing,
+  resending,
+  registering,
+  halves,
+  offline,
   numericKeys,
   groupsByLag,
   manyTopics,

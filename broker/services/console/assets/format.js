@@ -11,6 +11,10 @@ export const count = (value) => (value == null ? UNKNOWN : INTEGER.format(BigInt
 /** @type {(value: Int | bigint, noun: string) => string} */
 export const plural = (value, noun) => `${count(value)} ${noun}${Number(value) === 1 ? "" : "s"}`;
 
+/** @type {(text: string, isLowerBound?: boolean) => string} */
+export const atLeast = (text, isLowerBound) =>
+  isLowerBound && text !== UNKNOWN ? `≥ ${text}` : text;
+
 /** @param {number[]} values */
 export const sum = (values) => values.reduce((total, value) => total + value, 0);
 

@@ -37,12 +37,23 @@ interface Resources {
 
 /** What POST returns for each path. */
 interface Results extends Record<
-  "topic" | "partitions" | "settings" | "offsets" | "moves" | "quota" | "user" | "acl",
+  | "topic"
+  | "partitions"
+  | "settings"
+  | "offsets"
+  | "moves"
+  | "quota"
+  | "user"
+  | "acl"
+  | "compatibility",
   {}
 > {
   session: { session: string };
   search: RecordPage;
   record: { partition: number; offset: Int };
+  "record/resend": Results["record"];
+  schema: { id: number };
+  "schema/check": { is_compatible: boolean; messages?: string[] };
   "groups/summaries": (GroupSummary | null)[];
   "moves/plan": { moves: Move[]; core_moves: unknown[]; notes: string[] };
 }
@@ -176,6 +187,7 @@ interface Topic {
   under_replicated: number;
   records: Int | null;
   bytes: Int | null;
+  is_lower_bound: boolean;
 }
 
 interface Partition {
@@ -267,6 +279,7 @@ interface GroupSummary {
   members: number;
   topics: string[];
   lag: Int | null;
+  is_lower_bound: boolean;
 }
 
 interface Group extends GroupListing {

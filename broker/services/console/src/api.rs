@@ -25,6 +25,18 @@ pub(crate) enum Access {
     /// Reads records, which takes memory.
     Scan,
     Write,
+    /// Reads records, and writes them.
+    Copy,
+}
+
+impl Access {
+    pub(crate) fn writes(self) -> bool {
+        matches!(self, Self::Write | Self::Copy)
+    }
+
+    pub(crate) fn scans(self) -> bool {
+        matches!(self, Self::Scan | Self::Copy)
+    }
 }
 
 pub(crate) struct Route {
@@ -68,11 +80,15 @@ routes! {
     POST "search", Scan, records::search;
     GET "record", Scan, records::read;
     POST "record", Write, records::produce;
+    POST "record/resend", Copy, records::resend;
     DELETE "records", Write, delete_records::empty;
     GET "subjects", Read, schemas::list;
     GET "subject", Read, schemas::subject;
     GET "topic/subject", Read, schemas::of_topic;
     GET "schema", Read, schemas::version;
+    POST "schema/check", Read, schemas::check;
+    POST "schema", Write, schemas::register;
+    POST "compatibility", Write, schemas::set_compatibility;
     GET "groups", Read, groups::list;
     POST "groups/summaries", Read, groups::summaries;
     GET "group", Read, groups::describe;
@@ -96,8 +112,9 @@ pub(crate) fn find(method: &str, path: &str) -> Option<&'static Route> {
 #[test]
 fn a_read_only_console_allows_only_queries() {
     for route in ROUTES {
-        let is_query = ["moves/plan", "search", "groups/summaries"].contains(&route.path);
+        let is_query =
+            ["moves/plan", "search", "groups/summaries", "schema/check"].contains(&route.path);
         let is_read = route.method == "GET" || is_query;
-        assert_eq!(route.access != Access::Write, is_read, "{} {}", route.method, route.path);
+        assert_eq!(!route.access.writes(), is_read, "{} {}", route.method, route.path);
     }
 }

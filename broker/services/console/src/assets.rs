@@ -36,6 +36,7 @@ assets! {
     "pages/readers.js",
     "pages/record.js",
     "pages/records.js",
+    "pages/registration.js",
     "pages/schemas.js",
     "pages/security.js",
     "pages/settings.js",

@@ -2,6 +2,7 @@
 
 use ringlane_client::Error;
 use ringlane_http::http::StatusCode;
+use ringlane_registry::client::Error as RegistryError;
 use ringlane_service::LoginError;
 use ringlane_wire::ErrorCode;
 
@@ -42,6 +43,15 @@ impl From<ringlane_registry::Error> for ApiError {
     fn from(error: ringlane_registry::Error) -> Self {
         let status = StatusCode::from_u16(error.status()).ok().filter(StatusCode::is_client_error);
         Self::new(status.unwrap_or(StatusCode::SERVICE_UNAVAILABLE), error)
+    }
+}
+
+impl From<RegistryError> for ApiError {
+    fn from(error: RegistryError) -> Self {
+        let RegistryError::Api { code, message } = error else { return Self::unavailable(error) };
+        let status = StatusCode::from_u16((if code < 1000 { code } else { code / 100 }) as u16);
+        let status = status.ok().filter(StatusCode::is_client_error);
+        Self::new(status.unwrap_or(StatusCode::SERVICE_UNAVAILABLE), message)
     }
 }
 

@@ -13,6 +13,7 @@ mod page;
 mod payload;
 mod scan;
 mod schemas;
+mod stored;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -30,6 +31,7 @@ use page::{Cursor, Page};
 use payload::Detail;
 use scan::Scanner;
 pub(crate) use schemas::{Lookup, Part};
+pub(crate) use stored::read_stored;
 
 const PAGE_ROWS: usize = 50;
 const EXPORT_PAGE_ROWS: usize = 250;

@@ -11,7 +11,7 @@ use ringlane_service::{Cluster, Credentials, Guard, LoginError, Sessions};
 use serde::Deserialize;
 use serde_json::json;
 
-use crate::api::{self, Access};
+use crate::api;
 use crate::assets;
 use crate::context::{Context, Reply};
 use crate::error::ApiError;
@@ -107,11 +107,11 @@ impl Console {
     async fn call(&self, request: &Request, path: &str) -> Reply {
         let route = api::find(request.method().as_str(), path).ok_or_else(not_found)?;
         let session = self.sessions.authenticate(request).await?;
-        if route.access == Access::Write && !self.is_writable {
+        if route.access.writes() && !self.is_writable {
             let message = "This console is read-only. Set ringlane.console.writable=true.";
             return Err(ApiError::new(StatusCode::FORBIDDEN, message));
         }
-        let scan = (route.access == Access::Scan).then(|| self.scans.clone());
+        let scan = route.access.scans().then(|| self.scans.clone());
         if scan.as_ref().is_some_and(|scan| Rc::strong_count(scan) - 1 > CONCURRENT_SCANS_MAX) {
             let message = "Too many searches are running. Try again.";
             return Err(ApiError::new(StatusCode::TOO_MANY_REQUESTS, message));

@@ -1,7 +1,7 @@
 // One group of any type: its lag by partition, and its members.
 
 import { get, post, remove } from "../api.js";
-import { UNKNOWN, count, words } from "../format.js";
+import { UNKNOWN, atLeast, count, words } from "../format.js";
 import { h, update } from "../ui/dom.js";
 import { changeButton, field, input, select } from "../ui/forms.js";
 import { positionFields, positionOf } from "../ui/position.js";
@@ -61,8 +61,12 @@ function assignment({ assigned, active_tasks, standby_tasks }) {
 /** @param {Progress[]} progress */
 function totalLag(progress) {
   const started = progress.filter((it) => it.committed !== null);
-  if (started.length === 0 || started.some((it) => it.lag === null)) return null;
-  return started.reduce((total, it) => total + BigInt(it.lag ?? 0), 0n);
+  if (started.length === 0) return UNKNOWN;
+  const known = started.reduce((total, it) => total + BigInt(it.lag ?? 0), 0n);
+  return atLeast(
+    count(known),
+    started.some((it) => it.lag === null),
+  );
 }
 
 /** @type {(id: string, topics: string[], partition?: number) => Change} */
@@ -124,7 +128,7 @@ export function groupPage(view) {
       summary,
       figures({
         Type: words(group.type),
-        Lag: count(totalLag(progress)),
+        Lag: totalLag(progress),
         Members: count(group.members.length),
         Assignor: group.assignor || UNKNOWN,
         Epoch: count(group.epoch),

@@ -4,7 +4,7 @@
 import { get, post } from "../api.js";
 import { count, plural, words } from "../format.js";
 import { h, update } from "../ui/dom.js";
-import { Table, numeric } from "../ui/table.js";
+import { Table, bounded, numeric } from "../ui/table.js";
 import { card, heading, href, stateBadge, topicLink } from "../ui/widgets.js";
 import { GROUPS_AT_ONCE } from "./readers.js";
 
@@ -28,7 +28,10 @@ export function groupsPage(view) {
   /** @type {Column<GroupListing>[]} */
   const figures = [
     numeric("Members", ({ id }) => summaries.get(id)?.members),
-    numeric("Lag", ({ id }) => summaries.get(id)?.lag),
+    bounded(
+      numeric("Lag", ({ id }) => summaries.get(id)?.lag),
+      ({ id }) => summaries.get(id)?.is_lower_bound,
+    ),
   ];
   const progress = h("span.muted");
   /** @type {Column<GroupListing>[]} */

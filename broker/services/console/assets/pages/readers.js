@@ -3,7 +3,7 @@
 import { get, post } from "../api.js";
 import { count, plural, words } from "../format.js";
 import { h, update } from "../ui/dom.js";
-import { Table, numeric } from "../ui/table.js";
+import { Table, bounded, numeric } from "../ui/table.js";
 import { card, href, notice, stateBadge } from "../ui/widgets.js";
 
 /** @typedef {GroupListing & GroupSummary} Reader */
@@ -25,7 +25,10 @@ const COLUMNS = [
   { title: "Type", cell: ({ type }) => words(type), sort: ({ type }) => type },
   { title: "State", cell: ({ state }) => stateBadge(state), sort: ({ state }) => state },
   numeric("Members on this topic", (it) => it.members),
-  numeric("Lag on this topic", (it) => it.lag),
+  bounded(
+    numeric("Lag on this topic", (it) => it.lag),
+    (it) => it.is_lower_bound,
+  ),
 ];
 
 /** @type {(view: View, topic: string) => Child} */

@@ -1,9 +1,9 @@
-// The dialog that shows one record in full.
+// The dialog that shows one record in full, and sends it again.
 
-import { get } from "../api.js";
+import { get, post } from "../api.js";
 import { time } from "../format.js";
 import { h, update } from "../ui/dom.js";
-import { showDetails } from "../ui/forms.js";
+import { changeButton, field, input, optionalNumber, showDetails } from "../ui/forms.js";
 import { payloadSection, preview } from "../ui/payload.js";
 import { failure, figures, href, notice } from "../ui/widgets.js";
 
@@ -33,10 +33,44 @@ function details(topic, { partition, offset, timestamp, key, value, headers, err
   ];
 }
 
-/** @type {(topic: string, record: KafkaRecord) => Promise<void>} */
-export async function showRecord(topic, record) {
+/**
+ * The broker copies the stored bytes, because a page has only a decoded or shortened form.
+ * @type {(topic: string, record: KafkaRecord, onSent: () => void) => import("../ui/forms.js").Change}
+ */
+const resending = (topic, record, onSent) => ({
+  title: "Send this record again",
+  verb: "Send",
+  fields: [
+    h("p", "The copy has the same key, value and headers, and a new timestamp."),
+    field("To the topic", input("to", { required: true, value: topic })),
+    field(
+      "Partition",
+      input("partition", {
+        type: "number",
+        min: 0,
+        placeholder: "The same, or in another topic by key",
+      }),
+    ),
+  ],
+  async submit({ to, partition }) {
+    const from = { topic, partition: `${record.partition}`, offset: `${record.offset}` };
+    const target = { topic: to.trim(), partition: optionalNumber(partition) };
+    const written = await post("record/resend", from, target);
+    onSent();
+    return `Written to ${target.topic}, partition ${written.partition}, at offset ${written.offset}.`;
+  },
+});
+
+/** @type {(view: View, topic: string, record: KafkaRecord) => Promise<void>} */
+export async function showRecord(view, topic, record) {
   const content = h("div.stack", details(topic, record));
-  showDetails(`Record of ${topic}`, content);
+  // The message of success would be hidden behind this dialog.
+  const change = () => resending(topic, record, () => dialog.close());
+  const resend = !record.error && changeButton(view, "Send again", change);
+  const dialog = showDetails(`Record of ${topic}`, [
+    content,
+    resend && h("div.row.buttons", resend),
+  ]);
   if (!record.is_truncated) return;
   try {
     const whole = await get("record", {

@@ -20,14 +20,14 @@ const TAIL_PAUSE_MS = 1000;
 /** A search that finds too little asks before it reads on. */
 const SEARCH_MS_MAX = 20_000;
 
-/** @type {(topic: string) => Column<KafkaRecord>[]} */
-const columns = (topic) => [
+/** @type {(view: View, topic: string) => Column<KafkaRecord>[]} */
+const columns = (view, topic) => [
   { title: "Local time", cell: (it) => h("code.muted", time(it.timestamp)) },
   { title: "Partition", style: "number", cell: (it) => it.partition },
   {
     title: "Offset",
     style: "number",
-    cell: (it) => button(`${it.offset}`, () => showRecord(topic, it), "quiet"),
+    cell: (it) => button(`${it.offset}`, () => showRecord(view, topic, it), "quiet"),
   },
   { title: "Key", style: "clip", cell: (it) => !it.error && preview(it.key) },
   { title: "Value", style: "fill", cell: (it) => it.error ?? preview(it.value) },
@@ -143,7 +143,7 @@ export class RecordBrowser {
   constructor(view, topic) {
     this.view = view;
     this.topic = topic;
-    this.table = new Table("records", columns(topic), { pageSize: ROWS_MAX });
+    this.table = new Table("records", columns(view, topic), { pageSize: ROWS_MAX });
     this.form = h(
       "form.row.search",
       searchFields(Object.fromEntries(view.params)),

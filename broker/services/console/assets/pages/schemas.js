@@ -3,8 +3,10 @@
 import { get } from "../api.js";
 import { count, time } from "../format.js";
 import { h, update } from "../ui/dom.js";
+import { changeButton } from "../ui/forms.js";
 import { Table, numeric } from "../ui/table.js";
 import { badge, card, heading, notice, subjectLink } from "../ui/widgets.js";
+import { registration } from "./registration.js";
 
 /** @type {Column<Subject>[]} */
 const COLUMNS = [
@@ -42,10 +44,11 @@ export function schemasPage(view) {
     },
   });
   const [note, list] = [h("div.stack"), card("", table.element)];
+  const actions = h("div.row", changeButton(view, "Register schema", registration, "primary"));
   const load = async () => {
     const contains = isLong ? table.filter.value.trim() : "";
     const listing = await get("subjects", { contains });
-    list.hidden = !listing;
+    list.hidden = actions.hidden = !listing;
     if (!listing) {
       const setting = h("code", "ringlane.registry.listener");
       return update(
@@ -59,5 +62,5 @@ export function schemasPage(view) {
     update(note, listing.is_truncated && notice("info", text));
     table.show(listing.subjects);
   };
-  return [heading("Schemas"), view.poll(15_000, load, note, list)];
+  return [heading("Schemas", null, actions), view.poll(15_000, load, note, list)];
 }

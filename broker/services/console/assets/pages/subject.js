@@ -4,9 +4,10 @@ import { get } from "../api.js";
 import { diffLines } from "../diff.js";
 import { UNKNOWN, count, plural, time } from "../format.js";
 import { h, update } from "../ui/dom.js";
-import { field, select } from "../ui/forms.js";
+import { changeButton, field, select } from "../ui/forms.js";
 import { indentJson, layOutText } from "../ui/payload.js";
 import { badge, card, empty, figures, heading, notice, subjectLink } from "../ui/widgets.js";
+import { compatibilityChange, registration } from "./registration.js";
 
 /** Unchanged lines around a change. */
 const CONTEXT_LINES = 4;
@@ -84,11 +85,15 @@ export function subjectPage(view) {
     h("div.stack"),
   ];
   const changesCard = card("Differences", changes);
+  const actions = h("div.row");
   let shown = "";
+  /** @type {string | null} */
+  let level = null;
   /** @param {number} number */
   const read = (number) => get("schema", { subject, version: `${number}` });
   const load = async () => {
     const { compatibility, version_count, versions } = await get("subject", { subject });
+    level = compatibility;
     const numbers = versions.map((it) => it.version);
     const number = Number(view.param("version")) || numbers[0];
     const base = Number(view.param("base")) || numbers.find((it) => it < number);
@@ -107,7 +112,14 @@ export function subjectPage(view) {
     const choice = JSON.stringify([number, base, versions]);
     if (choice === shown) return;
     const [fresh, old] = await Promise.all([read(number), base ? read(base) : null]);
+    const latest = view.isWritable && number !== numbers[0] ? await read(numbers[0]) : fresh;
     shown = choice;
+    const start = { subject, schema_type: versions[0].schema_type, version: latest };
+    update(
+      actions,
+      changeButton(view, "Set compatibility", () => compatibilityChange(subject, level)),
+      changeButton(view, "Register version", () => registration(start), "primary"),
+    );
     const listed = [...new Set([...numbers, number, base ?? number])];
     update(
       choices,
@@ -119,7 +131,7 @@ export function subjectPage(view) {
     text.replaceChildren(h("div.stack", definition(fresh)));
   };
   return [
-    heading(subject, badge("Subject")),
+    heading(subject, badge("Subject"), actions),
     view.poll(15_000, load, summary, choices, changesCard, card("Schema", text)),
   ];
 }

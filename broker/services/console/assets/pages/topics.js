@@ -5,8 +5,11 @@ import { byteRate, bytes, count } from "../format.js";
 import { h, update } from "../ui/dom.js";
 import { changeButton, field, input, optionalNumber, pairs } from "../ui/forms.js";
 import { missingBrokers, ratesByTopic } from "../ui/rates.js";
-import { Table, numeric } from "../ui/table.js";
+import { Table, bounded, numeric } from "../ui/table.js";
 import { badge, card, heading, topicLink } from "../ui/widgets.js";
+
+/** @param {Topic} topic */
+const isLowerBound = (topic) => topic.is_lower_bound;
 
 /** @type {Column<Topic & {rates?: Rates}>[]} */
 const COLUMNS = [
@@ -19,8 +22,14 @@ const COLUMNS = [
   { title: "State", cell: state, sort: (topic) => -topic.offline * 1e6 - topic.under_replicated },
   numeric("Partitions", (topic) => topic.partitions),
   numeric("Replication", (topic) => topic.replication),
-  numeric("Records", (topic) => topic.records),
-  numeric("Size", (topic) => topic.bytes, bytes),
+  bounded(
+    numeric("Records", (topic) => topic.records),
+    isLowerBound,
+  ),
+  bounded(
+    numeric("Size", (topic) => topic.bytes, bytes),
+    isLowerBound,
+  ),
   numeric("In", (topic) => topic.rates?.produced_bytes, byteRate),
   numeric("Out", (topic) => topic.rates?.fetched_bytes, byteRate),
 ];

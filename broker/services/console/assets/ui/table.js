@@ -1,6 +1,6 @@
 // A table that filters, sorts and pages. Only one page is in the document.
 
-import { count } from "../format.js";
+import { atLeast, count } from "../format.js";
 import { h, update } from "./dom.js";
 import { button, empty } from "./widgets.js";
 
@@ -40,6 +40,17 @@ export function numeric(title, value, format = count) {
     cell: (row) => format(value(row)),
     sort: (row) => Number(value(row) ?? -1),
   };
+}
+
+/**
+ * Marks the figures of a numeric column that lack an offline partition.
+ * @template Row
+ * @param {Column<Row>} column
+ * @param {(row: Row) => boolean | undefined} isLowerBound
+ * @returns {Column<Row>}
+ */
+export function bounded(column, isLowerBound) {
+  return { ...column, cell: (row) => atLeast(`${column.cell(row)}`, isLowerBound(row)) };
 }
 
 /** @template Row */

@@ -27,8 +27,10 @@ struct Description {
 struct Summary {
     members: usize,
     topics: Vec<String>,
-    /// `None` if the end of a partition is unknown, or nothing is committed.
+    /// `None` if nothing is committed.
     lag: Option<i64>,
+    /// The end of a partition is unknown, so `lag` lacks it.
+    is_lower_bound: bool,
 }
 
 pub(super) async fn list(context: Context) -> Reply {
@@ -64,10 +66,11 @@ async fn summary(context: &Context, id: &str) -> Option<Summary> {
         members = progress.iter().flat_map(|it| &it.members).collect::<BTreeSet<_>>().len();
     }
     let lags = progress.iter().filter(|it| it.committed.is_some()).map(|it| it.lag);
-    let lag = lags.reduce(|sum, lag| Some(sum?.saturating_add(lag?))).flatten();
+    let is_lower_bound = lags.clone().any(|lag| lag.is_none());
+    let lag = lags.map(Option::unwrap_or_default).reduce(i64::saturating_add);
     let mut topics: Vec<String> = progress.into_iter().map(|it| it.topic).collect();
     topics.dedup();
-    Some(Summary { members, topics, lag })
+    Some(Summary { members, topics, lag, is_lower_bound })
 }
 
 pub(super) async fn delete(context: Context) -> Reply {

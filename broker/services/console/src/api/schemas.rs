@@ -1,12 +1,15 @@
-//! The subjects of the schema registry, as far as the caller may read them.
+//! The subjects of the schema registry, with the caller's permissions.
 
-use ringlane_http::http::StatusCode;
+use ringlane_http::http::{Method, StatusCode};
+use ringlane_registry::client::escape;
 use ringlane_registry::{Reader, SubjectSummary};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
 use crate::context::{Context, Reply};
 use crate::error::ApiError;
 use crate::json::Json;
+use crate::records::Lookup;
 
 const SUBJECTS_MAX: usize = 2000;
 const VERSIONS_MAX: usize = 1000;
@@ -46,8 +49,55 @@ pub(super) async fn version(context: Context) -> Reply {
     Ok(Json::of(&reader(&context).await?.version(name, number).await?))
 }
 
+/// A schema that somebody wants to register.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Candidate {
+    schema_type: String,
+    text: String,
+    /// The name, subject and version of each.
+    references: Vec<(String, String, i32)>,
+}
+
+/// Posts the candidate in the request's body to the registry.
+async fn post_candidate(context: &Context, path: &str) -> Result<Value, ApiError> {
+    let Candidate { schema_type, text, references } = context.body()?;
+    let references = references.iter().map(
+        |(name, subject, version)| json!({ "name": name, "subject": subject, "version": version }),
+    );
+    let references = Vec::from_iter(references);
+    let body = json!({ "schemaType": schema_type, "schema": text, "references": references });
+    Ok(lookup(context)?.client().await?.call(Method::POST, path, &body).await?)
+}
+
+/// Responds with `is_compatible`, and with `messages` that say why not.
+pub(super) async fn check(context: Context) -> Reply {
+    let subject = escape(context.text("subject")?);
+    let path = format!("/compatibility/subjects/{subject}/versions?verbose=true");
+    Ok(Json::of(&post_candidate(&context, &path).await?))
+}
+
+/// Responds with the schema's `id`.
+pub(super) async fn register(context: Context) -> Reply {
+    let path = format!("/subjects/{}/versions", escape(context.text("subject")?));
+    Ok(Json::of(&json!({ "id": post_candidate(&context, &path).await?["id"] })))
+}
+
+pub(super) async fn set_compatibility(context: Context) -> Reply {
+    // Without a subject, the registry would change its global level.
+    let subject = Some(context.text("subject")?).filter(|name| !name.is_empty());
+    let subject = subject.ok_or_else(|| ApiError::invalid("Name a subject."))?;
+    let body = json!({ "compatibility": context.text("level")? });
+    let path = format!("/config/{}", escape(subject));
+    lookup(&context)?.client().await?.call(Method::PUT, &path, &body).await?;
+    Ok(Json::done())
+}
+
 async fn reader(context: &Context) -> Result<Reader<'_>, ApiError> {
+    Ok(lookup(context)?.reader().await?)
+}
+
+fn lookup(context: &Context) -> Result<&Lookup, ApiError> {
     let message = "This broker runs no schema registry. Set ringlane.registry.listener.";
-    let off = || ApiError::new(StatusCode::NOT_FOUND, message);
-    Ok(context.schemas.as_ref().ok_or_else(off)?.reader().await?)
+    context.schemas.as_ref().ok_or_else(|| ApiError::new(StatusCode::NOT_FOUND, message))
 }

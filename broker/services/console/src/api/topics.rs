@@ -24,10 +24,13 @@ struct Row<'a> {
     under_replicated: usize,
     records: Option<i64>,
     bytes: Option<u64>,
+    /// A partition is offline or its leader has not reported, so `records` and `bytes` lack it.
+    is_lower_bound: bool,
 }
 
 type Partitions = BTreeMap<(String, i32), ringlane_client::PartitionInfo>;
-type Usage = Vec<(String, i64, u64)>;
+/// By the broker that has reported it.
+type Usage = BTreeMap<NodeId, Vec<(String, i64, u64)>>;
 
 pub(super) async fn list(context: Context) -> Reply {
     // Unlike Metadata, this comes in pages, between which the shard serves others.
@@ -37,29 +40,35 @@ pub(super) async fn list(context: Context) -> Reply {
     context.client.reactor().compute(encode).await.map_err(ApiError::unavailable)
 }
 
-/// Fails unless all brokers report, because a partial sum would look like a true one.
-async fn usage(context: &Context) -> Result<Vec<Usage>, ApiError> {
+async fn usage(context: &Context) -> Result<Usage, ApiError> {
     let client = &context.client;
     client.refresh(&[]).await?;
     let brokers = client.brokers().into_iter().filter(|broker| broker.id < CORE_STRIDE);
-    let calls = brokers.map(|it| context.part(manage::call_node(client, it.id, &DescribeUsage {})));
-    join_all(calls).await.into_iter().collect()
+    let call = async |id| {
+        Some((id, context.part(manage::call_node(client, id, &DescribeUsage {})).await.ok()?))
+    };
+    Ok(join_all(brokers.map(|it| call(it.id))).await.into_iter().flatten().collect())
 }
 
-fn rows<'a>(partitions: &'a Partitions, usage: &[Usage]) -> Vec<Row<'a>> {
+fn rows<'a>(partitions: &'a Partitions, usage: &Usage) -> Vec<Row<'a>> {
     let mut rows = BTreeMap::<&str, Row<'_>>::new();
     for ((name, _), partition) in partitions {
         let replication = partition.replicas.len();
-        let row = rows.entry(name).or_insert(Row { name, replication, ..Row::default() });
+        let (records, bytes) = (!usage.is_empty()).then_some((0, 0)).unzip();
+        let new = Row { name, replication, records, bytes, ..Row::default() };
+        let row = rows.entry(name).or_insert(new);
         row.partitions += 1;
         // A partition that is being moved has additional replicas.
         row.replication = row.replication.min(replication);
         row.offline +=
             usize::from(partition.leader.is_none_or(|id| partition.offline.contains(&id)));
         row.under_replicated += usize::from(partition.isr.len() < replication);
+        let has_reported =
+            partition.leader.is_some_and(|id| usage.contains_key(&(id % CORE_STRIDE)));
+        row.is_lower_bound |= row.offline > 0 || !has_reported;
     }
-    for (name, records, bytes) in usage.iter().flatten() {
-        if let Some(row) = rows.get_mut(name.as_str()).filter(|row| row.offline == 0) {
+    for (name, records, bytes) in usage.values().flatten() {
+        if let Some(row) = rows.get_mut(name.as_str()) {
             row.records = Some(row.records.unwrap_or(0).saturating_add(*records));
             row.bytes = Some(row.bytes.unwrap_or(0).saturating_add(*bytes));
         }

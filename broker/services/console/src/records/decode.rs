@@ -13,7 +13,7 @@ use super::filter::Filter;
 use super::payload::{Decoded, Detail, Payload, decode};
 use super::schemas::{Name, Part, Schemas};
 
-const BATCH_BYTES_MAX: usize = 64 << 20;
+pub(super) const BATCH_BYTES_MAX: usize = 64 << 20;
 
 /// The most JSON that the records of one batch are decoded to. Further ones stay bytes.
 const JSON_BYTES_MAX: usize = 64 << 20;

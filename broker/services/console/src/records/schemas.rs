@@ -11,6 +11,7 @@ use std::time::Duration;
 use ringlane_batch::Record;
 use ringlane_http::Request;
 use ringlane_registry::cache::SchemaCache;
+use ringlane_registry::client::Client as RegistryClient;
 use ringlane_registry::{Reader, Registry};
 use ringlane_schemas::framing::{KEY_HEADER, SchemaId, VALUE_HEADER, unframe};
 use ringlane_schemas::{LogicalTypes, Schema, SchemaType};
@@ -43,6 +44,10 @@ impl Lookup {
 
     pub(crate) async fn reader(&self) -> Result<Reader<'_>, ringlane_registry::Error> {
         self.registry.reader(&self.session, &self.request).await
+    }
+
+    pub(crate) async fn client(&self) -> Result<RegistryClient, ringlane_registry::Error> {
+        self.registry.clone().client_of(&self.session, &self.request).await
     }
 
     pub(super) fn known(&self) -> Schemas {

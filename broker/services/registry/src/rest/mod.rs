@@ -75,6 +75,15 @@ impl Registry {
         }))
     }
 
+    /// Like [`Self::client_for`], for the sender of `request`.
+    ///
+    /// # Errors
+    /// The broker does not say who that is.
+    pub async fn client_of(self: Rc<Self>, session: &Session, request: &Request) -> Result<Client> {
+        let Caller { principal, address } = self.caller(Some(session), request).await?;
+        Ok(self.client_for(principal, address))
+    }
+
     /// Serves a request whose caller another service of this broker has authenticated.
     pub fn handle_for(
         self: Rc<Self>,

@@ -159,6 +159,14 @@ fn a_session_has_the_rights_of_its_user_and_ends_with_the_password() {
             assert_eq!(admin.call("POST", path, &json!({})).await.0, 200, "{path}");
             assert_eq!(guest.call("POST", path, &json!({})).await.0, 403, "{path}");
         }
+        let (_, first) = admin.call("POST", "record?topic=orders", &json!({ "value": "a" })).await;
+        let from = format!("topic=orders&partition={}&offset=", first["partition"]);
+        let resend = format!("record/resend?{from}{}", first["offset"]);
+        assert_eq!(guest.call("POST", &resend, &json!({ "topic": TOPIC })).await.0, 403);
+        let (_, copy) = admin.call("POST", &resend, &json!({ "topic": TOPIC })).await;
+        let (_, copy) = admin.get(&format!("record?{from}{}", copy["offset"])).await;
+        assert_eq!(copy["value"]["content"], "a");
+        assert_ne!(copy["offset"], first["offset"]);
         admin.call("DELETE", USER, &Value::Null).await;
         client.reactor().sleep(Duration::from_secs(151)).await;
         assert_eq!((guest.get("topics").await.0, admin.get("topics").await.0), (401, 200));

@@ -1,0 +1,90 @@
+// The dialogs that register a schema, and that set a subject's compatibility.
+
+import { post } from "../api.js";
+import { h, update } from "../ui/dom.js";
+import { field, input, pairs, select, valuesOf } from "../ui/forms.js";
+import { indentJson } from "../ui/payload.js";
+import { button, failure, notice } from "../ui/widgets.js";
+
+/** @typedef {import("../ui/forms.js").Change} Change */
+
+const TYPES = ["AVRO", "PROTOBUF", "JSON"];
+const LEVELS = ["BACKWARD", "FORWARD", "FULL"].flatMap((level) => [level, `${level}_TRANSITIVE`]);
+
+/** @param {Record<string, string>} values */
+function candidateOf({ schema_type, text, references }) {
+  const parsed = pairs(references).map(([name, target]) => {
+    const [, subject, version] = /^(.+):(\d+)$/.exec(target) ?? [];
+    if (!subject) throw new Error(`Expected name=subject:version, not “${name}=${target}”.`);
+    return [name, subject, Number(version)];
+  });
+  return { schema_type, text, references: parsed };
+}
+
+/**
+ * Without `latest`, the dialog asks for the subject.
+ * @param {{subject: string, schema_type: string, version: SchemaVersion}} [latest]
+ * @returns {Change}
+ */
+export function registration(latest) {
+  const verdict = h("div.stack");
+  const text = h("textarea", { name: "text", rows: 16, required: true, spellcheck: "false" });
+  const references = h("textarea", { name: "references", placeholder: "name=subject:version" });
+  text.value = indentJson(latest?.version.text ?? "");
+  references.value = (latest?.version.references ?? [])
+    .map(([name, subject, number]) => `${name}=${subject}:${number}`)
+    .join("\n");
+  /** @param {Record<string, string>} values */
+  const subjectOf = (values) => ({ subject: latest?.subject ?? values.subject.trim() });
+  /** @param {Record<string, string>} values */
+  const check = async (values) => {
+    update(verdict);
+    const result = await post("schema/check", subjectOf(values), candidateOf(values));
+    update(
+      verdict,
+      result.is_compatible
+        ? notice("good", "This schema is compatible.")
+        : [notice("bad", "This schema is not compatible."), h("pre", result.messages?.join("\n"))],
+    );
+    return result.is_compatible;
+  };
+  const checkButton = button("Check compatibility", async () => {
+    if (!text.form?.reportValidity()) return;
+    await check(valuesOf(text.form)).catch((error) => update(verdict, failure(error)));
+  });
+  const fields = h(
+    "div.stack",
+    !latest && field("Subject", input("subject", { required: true, placeholder: "orders-value" })),
+    field("Type", select("schema_type", TYPES, latest?.schema_type)),
+    field("Schema", text),
+    field("References, one on each line", references),
+    h("div.row", checkButton),
+    verdict,
+  );
+  fields.addEventListener("input", () => update(verdict));
+  return {
+    title: latest ? `Register a version of ${latest.subject}` : "Register a schema",
+    verb: "Register",
+    style: "wide",
+    fields,
+    async submit(values) {
+      if (!(await check(values))) throw new Error("Nothing was registered.");
+      const { id } = await post("schema", subjectOf(values), candidateOf(values));
+      return `${subjectOf(values).subject} has the schema ${id}.`;
+    },
+  };
+}
+
+/** @type {(subject: string, current: string | null) => Change} */
+export const compatibilityChange = (subject, current) => ({
+  title: `Set the compatibility of ${subject}`,
+  verb: "Save",
+  fields: [
+    h("p", "It applies to new versions. Those that are registered stay."),
+    field("Level", select("level", [...LEVELS, "NONE"], current ?? undefined)),
+  ],
+  async submit({ level }) {
+    await post("compatibility", { subject, level }, {});
+    return `New versions of ${subject} are checked as ${level}.`;
+  },
+});

@@ -48,7 +48,8 @@ const SUBJECTS: &[(&str, &str)] = &[
     ),
     (
         "Topics and records",
-        "num. default. auto.create. delete. message.max. log.message. compression.",
+        "num. default. auto.create. delete. message.max. max.decompressed. log.message. \
+         compression.",
     ),
     ("Replication", "min.insync. ringlane.commit replica. unclean. auto.leader. leader. follower."),
     (
@@ -71,7 +72,7 @@ const SUBJECTS: &[(&str, &str)] = &[
     ("Quotas and metrics", "quota. controller.quota. telemetry. ringlane.metrics."),
     ("Console", "ringlane.console. ringlane.http."),
     ("Schema registry", "ringlane.registry. confluent."),
-    ("REST proxy", "ringlane.rest."),
+    ("REST proxy", "ringlane.rest. ringlane.webhook."),
     ("Shards", "ringlane.shards ringlane.topic. ringlane.reactor ringlane.core. ringlane.spin."),
     ("Memory", "ringlane.memory."),
     (SELF_TUNING, ""),

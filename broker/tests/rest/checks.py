@@ -13,7 +13,8 @@ ON_ONE_BROKER = {part.__name__: part for part in [
     forms.version_2, forms.version_3, forms.consumers, forms.rebalances, forms.shared_batches, forms.reads, forms.refusals,
     callers.shippers, callers.balancers, callers.strangers, callers.values, callers.webhooks]}
 WITH_OWN_BROKERS = {part.__name__: part for part in [
-    callers.pages, callers.shards, clusters.kills, clusters.rolling_restart, clusters.secured, endpoints.endpoints]}
+    callers.pages, callers.shards, clusters.kills, clusters.rolling_restart, clusters.secured, endpoints.endpoints,
+    endpoints.public_port]}
 
 names = sys.argv[1:] or [*ON_ONE_BROKER, *WITH_OWN_BROKERS]
 if unknown := set(names) - {*ON_ONE_BROKER, *WITH_OWN_BROKERS}:

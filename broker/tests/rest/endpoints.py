@@ -1,13 +1,14 @@
 """Senders without a login on a secured cluster: secrets in URLs, signatures, rotation and revocation."""
 import base64
+import gzip
 import hmac
 import json
 import subprocess
 import time
 
 from clusters import start_secured
-from harness import binary, check, wait_until
-from proxy import FOLDER, Proxy, ringlane, same
+from harness import binary, check, free_port, wait_until
+from proxy import FOLDER, Lone, Proxy, ringlane, same
 
 KEYS = FOLDER / "endpoints"
 STRIPE_SECRET = "whsec_0123456789abcdefghij"
@@ -28,6 +29,78 @@ def github(secret, body):
 def stripe(secret, body, age=0):
     at = int(time.time()) - age
     return "-H", f"Stripe-Signature: t={at},v1=" + hmac.digest(secret.encode(), f"{at}.{body}".encode(), "sha256").hex()
+
+
+def standard(secret, body, age=0, family="webhook"):
+    at, key = int(time.time()) - age, base64.b64decode(secret.removeprefix("whsec_"))
+    tag = base64.b64encode(hmac.digest(key, f"msg_1.{at}.{body}".encode(), "sha256")).decode()
+    return "-H", f"{family}-id: msg_1", "-H", f"{family}-timestamp: {at}", "-H", f"{family}-signature: v1a,AAAA v1,{tag}, v1,AAAA"
+
+
+def public_port():
+    port = free_port(2)
+    lone = Lone("public", f"ringlane.webhook.listener=127.0.0.1:{port}", f"ringlane.metrics.listener=127.0.0.1:{port + 1}",
+                "ringlane.rest.allowed.origins=https://shop.example.com")
+    public, metrics = Proxy(f"http://127.0.0.1:{port}"), Proxy(f"http://127.0.0.1:{port + 1}")
+    public.wait()
+    lone.create("events")
+    bearer, gitlab, signed = (
+        json.loads(lone.run("webhook", "create", scheme, "--topic", "events", "--user", "sender", "--scheme", scheme, "--json"))
+        for scheme in ("bearer", "gitlab", "standard"))
+    same("create prints the URL at the public port", bearer["url"], public.url + "/endpoints/bearer")
+    others = ["/topics", "/v3/clusters", "/topics/events/partitions/0/records", "/openapi.json", "/endpoints"]
+    same("the public port has no other route",
+         [public.text(path)[0] for path in others] + [public.text("/webhooks/events", body="x")[0]], [404] * 6)
+
+    def post(endpoint, *options, body="x"):
+        return public.text(endpoint["path"], *options, body=body)[0]
+
+    token = "-H", f"Authorization: Bearer {bearer['secret']}"
+    same("a missing or wrong secret is rejected", [
+        post(bearer), post(bearer, "-H", f"Authorization: Bearer {gitlab['secret']}"),
+        post(bearer, "-H", f"X-Gitlab-Token: {bearer['secret']}"), post(gitlab, "-H", "X-Gitlab-Token: guess"),
+        post(signed, *standard(signed["secret"], "other")), post(signed, *standard(signed["secret"], "x", age=400)),
+        post(signed, *standard(signed["secret"], "x", age=-400))], [403] * 7)
+    batch, packed = "span " * 350_000, FOLDER / "batch.gz"
+    packed.write_bytes(gzip.compress(batch.encode()))
+    same("each scheme is taken, and a batch that fits only with gzip", [
+        post(bearer, *token, "-H", "Content-Encoding: gzip", "--data-binary", f"@{packed}", body=None),
+        post(gitlab, "-H", f"X-Gitlab-Token: {gitlab['secret']}", "-H", "X-Gitlab-Event: Push Hook"),
+        post(signed, *standard(signed["secret"], "x")), post(signed, *standard(signed["secret"], "x", family="svix"))], [200] * 4)
+    rows = map(json.loads, lone.run("consume", "events", "--until-end", "--json").splitlines())
+    same("the records have the senders' events, and no token",
+         [(row["value"], {it["key"]: it["value"] for it in row["headers"]}) for row in rows],
+         [(batch, {}), ("x", {"x-gitlab-event": "Push Hook"}), ("x", {"webhook-id": "msg_1"}), ("x", {"svix-id": "msg_1"})])
+
+    lone.run("topic", "delete", "events")
+    same("a delivery to a deleted topic fails", post(bearer, *token), 404)
+    fields = "stored", "rejected", "failed", "is_topic_missing"
+    listed = {row["name"]: row for row in json.loads(lone.run("webhook", "list", "--json"))}
+    same("the list counts the deliveries", {name: [row[it] for it in fields] for name, row in listed.items()},
+         {"bearer": [1, 3, 1, True], "gitlab": [1, 1, 0, True], "standard": [2, 3, 0, True]})
+    same("and has the last causes", [listed["bearer"][it] for it in ("last_error", "last_rejection")],
+         ["404 no such topic", "403 missing secret"])
+    lines = [line for line in metrics.text("/metrics")[1].splitlines() if 'endpoint="bearer"' in line]
+    same("the metrics have the same", sorted(line.split()[-1] for line in lines), ["1", "1", "1", "3"])
+
+    def counts(name):
+        return next([row[it] for it in fields[:3]] for row in json.loads(lone.run("webhook", "list", "--json")) if row["name"] == name)
+
+    same("a failure before the signature is checked is a rejection",
+         (post(signed, *standard(signed["secret"], "x"), body="x" * 3_000_000), counts("standard")), (413, [2, 4, 0]))
+    same("HEAD needs the token", [post(bearer, "--head", *it, body=None) for it in ((), token)], [403, 200])
+    preflight = ["-X", "OPTIONS", "-H", "Origin: https://shop.example.com", "-H", "Access-Control-Request-Method: POST"]
+    same("a listed origin passes under any host name", post(bearer, *preflight, "-H", "Host: hooks.example.com", body=None), 204)
+    lone.create("events")
+    lone.run("webhook", "revoke", "gitlab")
+    lone.run("webhook", "create", "gitlab", "--topic", "events", "--user", "sender")
+    same("a new endpoint of an old name starts at zero", counts("gitlab"), [0, 0, 0])
+
+    for remedy, *settings in [("both have the port 8090", "ringlane.rest.listener=127.0.0.1:8090"),
+                              ("auth=requested", "listener.name.https.ssl.client.auth=required")]:
+        options = [f"--set={it}" for it in (f"log.dirs={FOLDER / 'unused'}", "ringlane.webhook.listener=https://:8090", *settings)]
+        run = subprocess.run([binary(), "start", "--check", *options], capture_output=True, text=True, check=False, timeout=60)
+        check(f"the public port refuses {settings[0]}", run.returncode != 0 and remedy in run.stderr, run.stderr)
 
 
 def endpoints():

@@ -169,16 +169,20 @@ pub struct BrokerDeliveries {
 pub struct Deliveries {
     /// Those whose record was acknowledged.
     pub stored: u64,
-    /// Those without the right secret or signature.
+    /// Those that have not proven the secret. Anyone can send them.
     pub rejected: u64,
     /// The others.
     pub failed: u64,
     /// When the latest was stored.
     pub last_stored_time_ms: Option<i64>,
-    /// When the latest was rejected or has failed.
+    /// When the latest has failed.
     pub last_error_time_ms: Option<i64>,
-    /// Its status and cause, such as `403 wrong signature`. It quotes nothing of the request.
+    /// Its status and cause, such as `413 too large`. It quotes nothing of the request.
     pub last_error: Option<String>,
+    /// When the latest was rejected.
+    pub last_rejection_time_ms: Option<i64>,
+    /// Its status and cause, such as `403 wrong signature`.
+    pub last_rejection: Option<String>,
 }
 
 impl Deliveries {
@@ -191,6 +195,10 @@ impl Deliveries {
         if other.last_error_time_ms > self.last_error_time_ms {
             self.last_error_time_ms = other.last_error_time_ms;
             self.last_error.clone_from(&other.last_error);
+        }
+        if other.last_rejection_time_ms > self.last_rejection_time_ms {
+            self.last_rejection_time_ms = other.last_rejection_time_ms;
+            self.last_rejection.clone_from(&other.last_rejection);
         }
     }
 }

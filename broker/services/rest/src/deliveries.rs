@@ -6,53 +6,54 @@ use std::collections::BTreeMap;
 use ringlane_client::webhooks::Deliveries;
 
 use crate::error::{self, Error};
+use crate::host::Host;
 
-/// What became of a request to an endpoint that exists.
-pub(crate) enum Outcome<'a> {
+/// What became of a request to an endpoint that exists. A cause begins with the status.
+pub(crate) enum Outcome {
     Stored,
-    /// The sender has not proven the secret, for this reason.
-    Rejected(&'static str),
-    Failed(&'a Error),
+    /// The sender has not proven the secret.
+    Rejected(String),
+    Failed(String),
 }
 
-/// By the endpoint's name.
+/// By the endpoint's name and creation time, so that a new endpoint of an old name starts at zero.
 #[derive(Default)]
-pub(crate) struct DeliveryCounts(RefCell<BTreeMap<String, Deliveries>>);
+pub(crate) struct DeliveryCounts(RefCell<BTreeMap<(String, i64), Deliveries>>);
 
 impl DeliveryCounts {
-    pub(crate) fn count(&self, endpoint: &str, outcome: Outcome<'_>, now_ms: i64) {
+    pub(crate) fn count(&self, endpoint: (String, i64), outcome: Outcome, now_ms: i64) {
         let mut all = self.0.borrow_mut();
-        let own = all.entry(endpoint.to_owned()).or_default();
-        let error = match outcome {
+        let own = all.entry(endpoint).or_default();
+        match outcome {
             Outcome::Stored => {
                 own.stored += 1;
                 own.last_stored_time_ms = Some(now_ms);
-                return;
             }
-            Outcome::Rejected(reason) => {
+            Outcome::Rejected(cause) => {
                 own.rejected += 1;
-                format!("403 {reason}")
+                (own.last_rejection_time_ms, own.last_rejection) = (Some(now_ms), Some(cause));
             }
-            Outcome::Failed(error) => {
+            Outcome::Failed(cause) => {
                 own.failed += 1;
-                cause(error)
+                (own.last_error_time_ms, own.last_error) = (Some(now_ms), Some(cause));
             }
-        };
-        (own.last_error_time_ms, own.last_error) = (Some(now_ms), Some(error));
+        }
     }
 
-    pub(crate) fn all(&self) -> BTreeMap<String, Deliveries> {
-        self.0.borrow().clone()
+    pub(crate) fn current(&self, host: &dyn Host) -> BTreeMap<String, Deliveries> {
+        self.forget_revoked(host);
+        self.0.borrow().iter().map(|((name, _), own)| (name.clone(), own.clone())).collect()
     }
 
-    /// Forgets the endpoints that were revoked.
-    pub(crate) fn retain(&self, exists: impl Fn(&str) -> bool) {
-        self.0.borrow_mut().retain(|name, _| exists(name));
+    pub(crate) fn forget_revoked(&self, host: &dyn Host) {
+        self.0.borrow_mut().retain(|(name, created_ms), _| {
+            host.endpoint(name).is_some_and(|it| it.creation_time_ms == *created_ms)
+        });
     }
 }
 
 /// The error's own message is not kept, because it may quote the request.
-fn cause(error: &Error) -> String {
+pub(crate) fn cause(error: &Error) -> String {
     let cause = match error.code {
         error::RETRIABLE => return "503 topic unavailable, or upload too slow".to_owned(),
         error::FORBIDDEN => "denied by the ACLs",
@@ -62,6 +63,7 @@ fn cause(error: &Error) -> String {
         error::TOO_MANY => "over a limit",
         error::KAFKA_BAD_REQUEST => "invalid record for the topic",
         error::BAD_REQUEST => "bad query or body",
+        _ if error.status() == 405 => "neither POST nor PUT",
         _ => "other failure",
     };
     format!("{} {cause}", error.status())

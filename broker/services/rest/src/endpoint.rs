@@ -24,6 +24,9 @@ pub struct Endpoint {
     pub(crate) scheme: Scheme,
     /// The key of a signature. Of a secret that senders send as it is, the SHA-256 in base64.
     verifier: Secret,
+    /// Tells it from an earlier endpoint of its name. Release 0.7 has not stored it.
+    #[serde(default)]
+    pub(crate) creation_time_ms: i64,
     secret_time_ms: i64,
     /// The verifiers that rotations have replaced, and when each expires.
     old: Vec<(Secret, i64)>,
@@ -69,6 +72,7 @@ impl Endpoint {
             principal: call.principal.clone(),
             scheme: call.scheme,
             verifier: verifier_of(call.scheme, &call.secret)?,
+            creation_time_ms: now_ms,
             secret_time_ms: now_ms,
             old: Vec::new(),
         })

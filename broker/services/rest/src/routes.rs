@@ -79,7 +79,7 @@ impl Proxy {
                 own_service.callers.drop_idle(own_service.reactor.now());
                 own_service.writers.drop_idle(own_service.reactor.now());
                 own_instances.sweep();
-                own_service.deliveries.retain(|name| own_service.host.endpoint(name).is_some());
+                own_service.deliveries.forget_revoked(&*own_service.host);
             }
         });
         Self { service, instances, responses: RefCell::default(), _sweeper: sweeper }
@@ -101,7 +101,7 @@ impl Proxy {
 
     /// Returns what has become of the requests to each endpoint on this shard.
     pub fn deliveries(&self) -> BTreeMap<String, Deliveries> {
-        self.service.deliveries.all()
+        self.service.deliveries.current(&*self.service.host)
     }
 
     /// Serves the connections of `listener` until [`Self::stop`].
@@ -225,9 +225,15 @@ impl Proxy {
         }
         // The guard keeps other sites from using a browser's network or login. Neither opens an
         // endpoint, so that works under any public name.
-        if let ["endpoints", name, below @ ..] = &path[..]
-            && !is_preflight
-        {
+        let permit = || {
+            let mut response = respond(204, media::JSON, ResponseBody::Whole(Bytes::new()));
+            cors::permit(&request, response.headers_mut());
+            response
+        };
+        if let ["endpoints", name, below @ ..] = &path[..] {
+            if is_preflight {
+                return Ok(permit());
+            }
             let unread = body.as_mut().expect("nothing has read it");
             return Box::pin(self.endpoint((&request, unread), name, below)).await;
         }
@@ -239,9 +245,7 @@ impl Proxy {
         };
         checked.map_err(forbidden)?;
         if is_preflight {
-            let mut response = respond(204, media::JSON, ResponseBody::Whole(Bytes::new()));
-            cors::permit(&request, response.headers_mut());
-            return Ok(response);
+            return Ok(permit());
         }
         // The guard lets other sites link here, but a poll consumes records.
         let site = request.headers().get("sec-fetch-site");
@@ -325,16 +329,12 @@ impl Proxy {
         name: &str,
         below: &[&str],
     ) -> Result<Response> {
-        body::check_transfer_coding(request)?;
         let delivery = Delivery::new((&self.service, request), name, below);
-        match request.method().as_str() {
-            "POST" | "PUT" => delivery.produce(body).await.map(acknowledgement),
-            "HEAD" => {
-                delivery.check_url()?;
-                Ok(respond(200, media::JSON, ResponseBody::Whole(Bytes::new())))
-            }
-            _ => Err(Error::wrong_method()),
+        if request.method() == "HEAD" {
+            delivery.check_head()?;
+            return Ok(respond(200, media::JSON, ResponseBody::Whole(Bytes::new())));
         }
+        delivery.produce(body).await.map(acknowledgement)
     }
 
     async fn consumers(

@@ -2,7 +2,7 @@
 //! body. Each is an HMAC-SHA256.
 
 use base64::Engine;
-use base64::engine::general_purpose::STANDARD_NO_PAD;
+use base64::engine::general_purpose::{GeneralPurpose, NO_PAD};
 use ring::hmac::{Context, HMAC_SHA256, Key};
 use ringlane_client::webhooks::{Scheme, Secret};
 use ringlane_http::http::HeaderMap;
@@ -41,7 +41,9 @@ impl Signature {
                 let family = if headers.contains_key("webhook-id") { "webhook" } else { "svix" };
                 let part = |name| text(&format!("{family}-{name}"));
                 let timestamp: i64 = part("timestamp")?.parse().ok()?;
-                let tags = part("signature")?.split(' ').filter_map(|it| it.strip_prefix("v1,"));
+                // Supabase puts a comma after each signature but the last.
+                let tags = part("signature")?.split(' ').map(|it| it.trim_end_matches(','));
+                let tags = tags.filter_map(|it| it.strip_prefix("v1,"));
                 let tags = tags.filter_map(|tag| decode_base64(tag)?.try_into().ok()).collect();
                 (Some(timestamp), format!("{}.{timestamp}.", part("id")?), tags)
             }
@@ -75,11 +77,18 @@ impl Signature {
 
 /// Returns the key in a secret of Standard Webhooks.
 pub(crate) fn standard_key(secret: &Secret) -> Option<Vec<u8>> {
-    decode_base64(secret.0.strip_prefix("whsec_").unwrap_or(&secret.0))
+    // Supabase shows its secrets with a version.
+    let text = secret.0.strip_prefix("v1,").unwrap_or(&secret.0);
+    decode_base64(text.strip_prefix("whsec_").unwrap_or(text))
 }
 
 fn decode_base64(text: &str) -> Option<Vec<u8>> {
-    STANDARD_NO_PAD.decode(text.trim_end_matches('=')).ok()
+    // The reference libraries ignore the unused bits of the last character.
+    const LENIENT: GeneralPurpose = GeneralPurpose::new(
+        &base64::alphabet::STANDARD,
+        NO_PAD.with_decode_allow_trailing_bits(true),
+    );
+    LENIENT.decode(text.trim_end_matches('=')).ok()
 }
 
 /// Returns the values of `name` in `NAME=VALUE,NAME=VALUE`.

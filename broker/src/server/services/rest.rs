@@ -18,7 +18,7 @@ use tracing::warn;
 use super::{Service, join_address};
 use crate::apis::manage::rest::serve_on_its_shard;
 use crate::config::BrokerConfig;
-use crate::config::http::TLS_LISTENER;
+use crate::config::http::{HttpListener, TLS_LISTENER};
 use crate::connection::delegation;
 use crate::peers;
 use crate::security::{Operation, Principal, Resource, Session, endpoints};
@@ -46,6 +46,38 @@ pub(super) fn takes_certificates(config: &BrokerConfig) -> bool {
     let own = config.security.non_empty("listener.name.https.ssl.client.auth");
     config.rest_listener.to_ascii_lowercase().starts_with("https://")
         && own.is_some_and(|mode| !mode.eq_ignore_ascii_case("none"))
+}
+
+/// Refuses a listener for endpoints at whose port another service would respond, because that port
+/// faces the internet, and one that no sender could reach.
+pub(super) fn check_webhook_listener(config: &BrokerConfig) -> Result<(), String> {
+    let own = HttpListener::parse(&config.webhook_listener).filter(|_| config.is_broker());
+    let Some(HttpListener { address, has_tls }) = own else { return Ok(()) };
+    for (name, setting) in [
+        ("rest", &config.rest_listener),
+        ("console", &config.console_listener),
+        ("registry", &config.registry_listener),
+        ("metrics", &config.metrics_listener),
+    ] {
+        let Some(HttpListener { address: other, .. }) = HttpListener::parse(setting) else {
+            continue;
+        };
+        let (ip, port) = (address.ip(), address.port());
+        let overlaps = ip == other.ip() || ip.is_unspecified() || other.ip().is_unspecified();
+        if overlaps && port != 0 && port == other.port() {
+            return Err(format!(
+                "ringlane.webhook.listener and ringlane.{name}.listener both have the port {port}; \
+                 give one of them another"
+            ));
+        }
+    }
+    let client_auth = config.security.non_empty("listener.name.https.ssl.client.auth");
+    if has_tls && client_auth.is_some_and(|mode| mode.eq_ignore_ascii_case("required")) {
+        return Err("ringlane.webhook.listener: senders have no certificates; set \
+                    listener.name.https.ssl.client.auth=requested"
+            .into());
+    }
+    Ok(())
 }
 
 /// Returns the listeners of the proxy that are on: the one for all routes, then the one for
@@ -99,8 +131,10 @@ async fn open(service: &Service, connections_max: usize) -> io::Result<Arc<Addre
     let (here, own) = (on_any_shard(service), reserved.clone());
     let listen = move |shard: &Rc<Shard>| ready(listen(&here(shard), &own, connections_max));
     shard.router.call_all(shard, listen).await.into_iter().collect::<io::Result<()>>()?;
-    // The listener for endpoints opens last, and so is the one that senders are given.
-    shard.rest.endpoints_url.replace(Some(public_url(service, reserved.address())));
+    // If the listener for endpoints cannot open, senders must not be given the whole proxy.
+    if service.name == WEBHOOK || shard.config.webhook_listener.is_empty() {
+        shard.rest.endpoints_url.replace(Some(public_url(service, reserved.address())));
+    }
     Ok(reserved)
 }
 

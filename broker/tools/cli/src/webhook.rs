@@ -192,7 +192,8 @@ async fn list(client: &Client, rows: Rows) -> Result<(), Failure> {
         survey.warn_if_partial();
     }
     let columns = "name topic principal may_write scheme secret_time_ms old_expiry_time_ms stored \
-                   rejected failed last_stored_time_ms last_error_time_ms last_error";
+                   rejected failed last_stored_time_ms last_error_time_ms last_error \
+                   last_rejection";
     rows.print(columns, all.iter().map(row))
 }
 

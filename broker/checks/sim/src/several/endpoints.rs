@@ -5,6 +5,7 @@
 
 use std::net::IpAddr;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use ringlane_client::manage::Call;
 use ringlane_client::webhooks::{CreateEndpoint, RevokeEndpoint, RotateEndpoint, Scheme, Secret};
 use ringlane_reactor::Rng;
@@ -17,9 +18,12 @@ use crate::client::Client;
 use crate::workload::{Work, pause};
 
 const NAME: &str = "shop";
-const FIRST: &str = "first-0123456789";
-const SECOND: &str = "second-0123456789";
-const FORGED: &str = "forged-0123456789";
+/// They are also base64, as Standard Webhooks needs.
+const FIRST: &str = "whsec_first0123456789012345678";
+const SECOND: &str = "whsec_second012345678901234567";
+const FORGED: &str = "whsec_forged012345678901234567";
+const SCHEMES: [Scheme; 5] =
+    [Scheme::Url, Scheme::GitHub, Scheme::Bearer, Scheme::GitLab, Scheme::Standard];
 
 pub(super) struct Sender<'a> {
     pub(super) client: Client,
@@ -31,7 +35,7 @@ pub(super) struct Sender<'a> {
 
 impl Sender<'_> {
     pub(super) async fn run(mut self, work: &Work, topic: &str) {
-        let scheme = if self.rng.one_in(2) { Scheme::Url } else { Scheme::GitHub };
+        let scheme = SCHEMES[self.rng.below(SCHEMES.len() as u64) as usize];
         let Some(current) = self.operate(scheme, topic).await else { return };
         while !work.is_stopping() {
             pause(&self.client, &mut self.rng, 3_000).await;
@@ -83,15 +87,14 @@ impl Sender<'_> {
     /// Returns the status, or 0 without a response.
     async fn send(&mut self, host: IpAddr, scheme: Scheme, secret: &str) -> u16 {
         let value = json!(self.rng.next_u64());
-        let url = format!("http://{host}:8082/endpoints/{NAME}");
+        let port = if self.rng.one_in(2) { 8082 } else { 8090 };
+        let url = format!("http://{host}:{port}/endpoints/{NAME}");
         let mut browser = Browser::new(self.client.reactor(), url);
         if scheme == Scheme::Url {
             browser.base += &format!("/{secret}");
-        } else {
-            let tag = Hash::Sha256.hmac(secret.as_bytes(), value.to_string().as_bytes());
-            let hex: String = tag.iter().map(|byte| format!("{byte:02x}")).collect();
-            browser.headers.insert("x-hub-signature-256", format!("sha256={hex}"));
         }
+        let now_s = self.client.reactor().wall_clock_ms() / 1_000;
+        browser.headers.extend(proof(scheme, secret, &value.to_string(), now_s));
         let (status, response) = browser.call("POST", &format!("?key={value}"), &value).await;
         let is_expected =
             matches!(status, 0 | 403) || secret != FORGED && matches!(status, 200 | 404 | 503);
@@ -99,6 +102,32 @@ impl Sender<'_> {
         if matches!(status, 200 | 403) {
             (self.note)(&value.to_string(), response["offset"].as_i64());
         }
-        status
+        // Clocks jump, and the broker says so only of a signature that is right.
+        let is_expired = response["message"].as_str().is_some_and(|it| it.contains("clocks"));
+        assert!(!is_expired || secret != FORGED, "endpoints: {secret} got {response}");
+        if is_expired { 0 } else { status }
+    }
+}
+
+/// Returns the headers with which a sender proves `secret`.
+fn proof(scheme: Scheme, secret: &str, body: &str, now_s: i64) -> Vec<(&'static str, String)> {
+    match scheme {
+        Scheme::Bearer => vec![("authorization", format!("Bearer {secret}"))],
+        Scheme::GitLab => vec![("x-gitlab-token", secret.into())],
+        Scheme::GitHub => {
+            let tag = Hash::Sha256.hmac(secret.as_bytes(), body.as_bytes());
+            let hex: String = tag.iter().map(|byte| format!("{byte:02x}")).collect();
+            vec![("x-hub-signature-256", format!("sha256={hex}"))]
+        }
+        Scheme::Standard => {
+            let key = BASE64_STANDARD.decode(&secret["whsec_".len()..]).expect("base64");
+            let tag = Hash::Sha256.hmac(&key, format!("id.{now_s}.{body}").as_bytes());
+            vec![
+                ("webhook-id", "id".into()),
+                ("webhook-timestamp", now_s.to_string()),
+                ("webhook-signature", format!("v1,{}", BASE64_STANDARD.encode(tag))),
+            ]
+        }
+        _ => Vec::new(),
     }
 }

@@ -73,6 +73,7 @@ impl Posted {
         if is_drawn(seed) {
             tracing::info!("starting the REST proxy");
             brokers.set("ringlane.rest.listener=0.0.0.0:8082");
+            brokers.set("ringlane.webhook.listener=0.0.0.0:8090");
             let hosts = Vec::from_iter(brokers.members.iter().map(|member| member.address.ip()));
             let views = brokers.members.iter().map(|it| brokers.simulation.disk_view(it.host));
             posted.disks = views.collect();

@@ -9,9 +9,9 @@ use ringlane_client::webhooks::{Scheme, Secret};
 use ringlane_http::Request;
 
 use super::webhook::{Stored, Webhook};
-use crate::body::Body;
+use crate::body::{self, Body};
 use crate::caller::Caller;
-use crate::deliveries::Outcome;
+use crate::deliveries::{self, Outcome};
 use crate::endpoint::Endpoint;
 use crate::error::{self, Error, Result};
 use crate::host::Identity;
@@ -40,6 +40,31 @@ pub(crate) struct Delivery<'a> {
     path: &'a [&'a str],
     /// Why the sender has not proven the secret of an endpoint that exists.
     rejection: Cell<Option<&'static str>>,
+    is_proven: Cell<bool>,
+}
+
+/// Counts a request when it is dropped, because the server drops the handler of a stalled upload.
+struct Tally<'a> {
+    delivery: &'a Delivery<'a>,
+    /// `None` if there is no such endpoint.
+    created_ms: Option<i64>,
+    /// `None` once the record is stored.
+    cause: Option<String>,
+}
+
+impl Drop for Tally<'_> {
+    fn drop(&mut self) {
+        let Delivery { service, name, rejection, is_proven, .. } = self.delivery;
+        let Some(created_ms) = self.created_ms else { return };
+        let outcome = match (self.cause.take(), rejection.get()) {
+            (None, _) => Outcome::Stored,
+            (_, Some(reason)) => Outcome::Rejected(format!("403 {reason}")),
+            (Some(cause), None) if is_proven.get() => Outcome::Failed(cause),
+            (Some(cause), None) => Outcome::Rejected(cause),
+        };
+        let endpoint = ((*name).to_owned(), created_ms);
+        service.deliveries.count(endpoint, outcome, service.reactor.wall_clock_ms());
+    }
 }
 
 impl<'a> Delivery<'a> {
@@ -49,18 +74,17 @@ impl<'a> Delivery<'a> {
         path: &'a [&'a str],
     ) -> Self {
         let (address, rejection) = (login::address_of(request), Cell::new(None));
-        Self { service, request, address, name, path, rejection }
+        Self { service, request, address, name, path, rejection, is_proven: Cell::new(false) }
     }
 
-    /// Returns the endpoint as it is now, if the URL is right. A token in a header or a signature
-    /// is yet to be checked.
-    pub(crate) fn check_url(&self) -> Result<Endpoint> {
+    /// Returns the endpoint as it is now, if its token is right. A signature is yet to be checked.
+    pub(crate) fn check_head(&self) -> Result<Endpoint> {
         // An unknown name is not logged, because it may be a secret in the wrong place.
         let Some(endpoint) = self.service.host.endpoint(self.name) else {
             self.service.host.audit_failed_login(self.address, MECHANISM, "no such endpoint");
             return Err(forbidden());
         };
-        if endpoint.scheme == Scheme::Url {
+        if endpoint.takes_token() {
             self.check_token(&endpoint)?;
         }
         Ok(endpoint)
@@ -87,37 +111,38 @@ impl<'a> Delivery<'a> {
 
     /// Stores the request, and counts it for its endpoint.
     pub(crate) async fn produce(&self, body: &mut Body) -> Result<Stored> {
-        let stored = match self.check_url() {
-            Ok(endpoint) if endpoint.takes_token() => {
-                self.produce_with_token(&endpoint, body).await
-            }
-            Ok(endpoint) => self.produce_signed(endpoint.scheme, body).await,
-            Err(error) if self.rejection.get().is_none() => return Err(error),
-            Err(error) => Err(error),
-        };
-        let outcome = match (&stored, self.rejection.get()) {
-            (Ok(_), _) => Outcome::Stored,
-            (Err(_), Some(reason)) => Outcome::Rejected(reason),
-            (Err(error), None) => Outcome::Failed(error),
-        };
-        self.service.deliveries.count(self.name, outcome, self.service.reactor.wall_clock_ms());
+        let created_ms = self.service.host.endpoint(self.name).map(|it| it.creation_time_ms);
+        let mut tally = Tally { delivery: self, created_ms, cause: Some("503 unfinished".into()) };
+        let stored = self.store(body).await;
+        tally.cause = stored.as_ref().err().map(deliveries::cause);
         stored
+    }
+
+    async fn store(&self, body: &mut Body) -> Result<Stored> {
+        body::check_transfer_coding(self.request)?;
+        if !matches!(self.request.method().as_str(), "POST" | "PUT") {
+            return Err(Error::wrong_method());
+        }
+        match self.check_head()? {
+            endpoint if endpoint.takes_token() => self.produce_with_token(&endpoint, body).await,
+            endpoint => self.produce_signed(endpoint.scheme, body).await,
+        }
     }
 
     async fn produce_with_token(&self, endpoint: &Endpoint, body: &mut Body) -> Result<Stored> {
         let (token, below) = self.check_token(endpoint)?;
+        self.is_proven.set(true);
         let (service, caller) = (self.service, self.caller(endpoint));
         let webhook = Webhook::describe(self.request, below, Some(body), SENDERS_HEADERS)?;
         let account = caller.accounts.bytes.for_topic(&endpoint.topic);
         let body = body.read(&account, service.config.body_bytes_max).await?;
         // A slow upload must not outlast a revocation.
-        let now = self.check_url()?;
+        let now = self.check_head()?;
         if (now.scheme, &now.topic, &now.principal)
             != (endpoint.scheme, &endpoint.topic, &endpoint.principal)
         {
             return Err(self.reject("revoked secret"));
         }
-        self.check_token(&now)?;
         webhook.store((service, &caller), &endpoint.topic, body, Some(token)).await
     }
 
@@ -133,7 +158,7 @@ impl<'a> Delivery<'a> {
         let read = service.reactor.timeout(UNVERIFIED_TIMEOUT, reading).await;
         let (value, unverified) = read.map_err(late)??;
         // A slow upload must not outlast a revocation.
-        let (endpoint, now_ms) = (self.check_url()?, service.reactor.wall_clock_ms());
+        let (endpoint, now_ms) = (self.check_head()?, service.reactor.wall_clock_ms());
         let keys = endpoint.verifiers(now_ms).filter(|_| endpoint.scheme == scheme);
         let keys: Vec<Secret> = keys.cloned().collect();
         let (is_expired, len_bytes) = (signature.is_expired(now_ms), value.len());
@@ -145,6 +170,7 @@ impl<'a> Delivery<'a> {
                 "The signature's time is over five minutes off. Check the clocks.".to_owned();
             return Err(Error { message, ..self.reject("expired signature") });
         }
+        self.is_proven.set(true);
         let caller = self.caller(&endpoint);
         let charge = caller.accounts.bytes.for_topic(&endpoint.topic).take(len_bytes)?;
         drop(unverified);

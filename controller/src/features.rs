@@ -33,7 +33,7 @@ impl MetadataLevel {
     /// Places new replicas on the brokers that have the fewest, also in racks that are down.
     pub const V9: Self = Self(9);
     /// Nodes ignore earlier releases, which may be restored copies, and renew a bucket's claim.
-    /// A topic can keep to a few shards.
+    /// A topic can keep to a few shards, and a controller can have dynamic settings.
     pub const V10: Self = Self(10);
     /// The highest level that this release supports.
     pub const LATEST: Self = Self::V10;

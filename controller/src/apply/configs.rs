@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use crate::apply::elections;
 use crate::command::{ConfigAlteration, ConfigChange, ConfigResource};
 use crate::features::MetadataLevel;
-use crate::image::ClusterImage;
+use crate::image::{BrokerId, ClusterImage};
 use crate::outcome::CommandError;
+use crate::record::RecordKind;
 use crate::unsynced;
 
 /// Alters each resource by itself, and holds the elections that the new settings call for.
@@ -44,7 +45,7 @@ fn alter(image: &mut ClusterImage, alteration: &ConfigAlteration) -> Result<(), 
             change(&mut topic.configs, &alteration.changes);
         }
         ConfigResource::Broker(broker) => {
-            if let Some(id) = broker.filter(|&id| image.broker(id).is_none()) {
+            if let Some(id) = broker.filter(|&id| !is_node(image, id)) {
                 let message = format!("No node with id {} found.", id.0);
                 return Err(CommandError::BrokerIdNotRegistered(message));
             }
@@ -57,6 +58,13 @@ fn alter(image: &mut ClusterImage, alteration: &ConfigAlteration) -> Result<(), 
         }
     }
     Ok(())
+}
+
+/// Every node stores its features, also one that is only a controller.
+fn is_node(image: &ClusterImage, id: BrokerId) -> bool {
+    image.broker(id).is_some()
+        || image.metadata_level() >= MetadataLevel::V10
+            && image.record(RecordKind::NODE_FEATURES, &id.0.to_be_bytes()).is_some()
 }
 
 fn change(configs: &mut BTreeMap<String, String>, changes: &[ConfigChange]) {

@@ -78,8 +78,8 @@ pub(crate) fn audited(name: &str, value: Option<&str>, result: ErrorCode) -> Val
 
 /// Whether the resource's name is that of this broker, or of one of its cores, which clients take for brokers.
 pub(crate) fn is_own_name(node: &dyn Node, image: &ClusterImage, name: &str) -> bool {
-    let node_id = name.parse().ok();
-    node_id.and_then(|id| node.broker_of(image, id)) == Some(BrokerId(node.config().node_id))
+    let own = node.config().node_id;
+    name.parse().is_ok_and(|id| id == own || node.broker_of(image, id) == Some(BrokerId(own)))
 }
 
 /// One setting of a resource.

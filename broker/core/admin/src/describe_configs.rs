@@ -24,7 +24,7 @@ use crate::{broker_loggers, group_configs, other_broker_configs, security_config
 
 type Described = Result<Vec<Entry>, (ErrorCode, String)>;
 
-/// The settings of a broker that have no default in Kafka, and so no value unless one is set.
+/// The settings of a broker that Kafka describes only while they are set.
 const THROTTLES: [&str; 3] = [
     "leader.replication.throttled.rate",
     "follower.replication.throttled.rate",
@@ -91,7 +91,13 @@ fn describe(request: &Request, resource: &DescribeConfigsResource) -> Described 
                 (Source::Broker, image.broker_configs(Some(own))),
                 (Source::AllBrokers, image.broker_configs(None)),
             ];
-            Ok(configs::broker_entries(&settings, node.config(), &altered))
+            let mut entries = configs::broker_entries(&settings, node.config(), &altered);
+            // Tools such as Cruise Control read these to confirm that their throttles are gone.
+            let is_unset = |entry: &Entry| {
+                entry.source == Source::Default && THROTTLES.contains(&entry.setting.name)
+            };
+            entries.retain(|entry| request.caller.is_ringlane() || !is_unset(entry));
+            Ok(entries)
         }
         BROKER => {
             let own = node.config().node_id;
@@ -192,14 +198,9 @@ fn row<'a>(
 ) -> DescribeConfigsResourceResult<'a> {
     let synonyms = entry.synonyms.iter().filter(|_| message.include_synonyms);
     let is_sensitive = entry.synonyms.iter().any(|(name, value, _)| is_sensitive(name, value));
-    // Tools such as Cruise Control read the settings to confirm that their throttles are gone.
-    let is_unset = entry.source == Source::Default
-        && THROTTLES.contains(&entry.setting.name)
-        && !caller.is_ringlane();
-    let synonyms = synonyms.filter(|_| !is_unset);
     DescribeConfigsResourceResult {
         name: entry.setting.name,
-        value: (!is_sensitive && !is_unset).then_some(entry.value.as_str()),
+        value: (!is_sensitive).then_some(entry.value.as_str()),
         read_only: match resource.resource_type {
             BROKER => !entry.setting.dynamic,
             TOPIC => configs::is_shown_read_only(entry, caller),

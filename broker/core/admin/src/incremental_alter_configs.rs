@@ -180,13 +180,14 @@ fn alteration(
             false => Ok(()),
         })
         .map_err(|text| (ErrorCode::INVALID_CONFIG, text))?;
-    changes.extend(cordon_announcement(node, &target, &changes)?);
+    changes.extend(cordon_announcement(node, image, &target, &changes)?);
     Ok(ConfigAlteration { resource: target, changes })
 }
 
 /// Checks a change of `cordoned.log.dirs`. Returns what other brokers must learn together with it.
 fn cordon_announcement(
     node: &dyn Node,
+    image: &ClusterImage,
     target: &ConfigResource,
     changes: &[ConfigChange],
 ) -> Result<Option<ConfigChange>, Refused> {
@@ -196,8 +197,14 @@ fn cordon_announcement(
     let is_other =
         matches!(target, ConfigResource::Broker(Some(id)) if id.0 != node.config().node_id);
     let value = match (target, change) {
-        (_, ConfigChange::Set { .. }) if is_other => {
-            return Err(invalid("only that broker knows its directories, so set it there"));
+        (ConfigResource::Broker(id), ConfigChange::Set { value, .. }) if is_other => {
+            let stored = image.broker_configs(*id).get(key).map_or("", String::as_str);
+            if !cordons::is_subset(value, stored) {
+                let (_, text) = invalid("only that broker knows its directories, so add one there");
+                return Err((ErrorCode::INVALID_CONFIG, text));
+            }
+            let is_unchanged = !stored.is_empty() && cordons::is_subset(stored, value);
+            return Ok((!is_unchanged).then(|| cordons::announcement(false)));
         }
         _ if is_other => return Ok(Some(cordons::announcement(false))),
         (ConfigResource::Broker(Some(_)), ConfigChange::Set { value, .. }) => value.clone(),

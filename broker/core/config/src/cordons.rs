@@ -51,6 +51,11 @@ pub fn covers_all(value: &str, directories: &[PathBuf]) -> bool {
     !value.is_empty() && !select(value, directories).contains(&false)
 }
 
+/// Returns whether `other` has every entry of `value`, as it is written.
+pub fn is_subset(value: &str, other: &str) -> bool {
+    entries(value).all(|entry| entries(other).any(|it| it == entry))
+}
+
 /// Returns the change of this broker's stored settings that tells the others about [`covers_all`].
 pub fn announcement(covers_all: bool) -> ConfigChange {
     let key = ALL_CORDONED.to_owned();
@@ -69,4 +74,5 @@ fn entries_are_directories_of_log_dirs_or_one_star() {
     assert_eq!(valid, [true, true, true, true, false, false]);
     let all = values.map(|value| covers_all(value, &directories));
     assert_eq!(all, [false, false, true, true, true, false]);
+    assert_eq!(values.map(|it| is_subset(it, "/a, /b")), [true, false, true, false, false, false]);
 }

@@ -64,7 +64,10 @@ pub(crate) async fn handle(request: Request) -> Handled {
         current_voters: replicas(true),
         observers: replicas(false),
     };
-    let nodes = state.members.iter().filter(|_| has_directories).map(node);
+    // Kafka has only the voters' addresses, and its tools print whatever they get.
+    let shows_all = request.peer.software.borrow().is_ringlane();
+    let nodes = state.members.iter().filter(|it| has_directories && (it.votes || shows_all));
+    let nodes = nodes.map(node);
     request.answer(&DescribeQuorumResponse {
         error_code: ErrorCode::NONE,
         error_message: Some(""),

@@ -9,14 +9,16 @@ use ringlane_wire::messages::{
 use crate::apis::{Handled, Request};
 use crate::security::{Operation, Resource};
 
+/// Kafka's words. Ringlane loads no such plugin.
+const NOT_STORED: &str = "The broker has no streams group topology description plugin configured.";
+
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: StreamsGroupTopologyDescriptionUpdateRequest = request.decode()?;
-    let (error_code, text) = match request
-        .require(Operation::Read, Resource::group(message.group_id))
-    {
-        Ok(()) => (ErrorCode::UNSUPPORTED_VERSION, "This broker stores no topology descriptions."),
-        Err(code) => (code, code.message()),
-    };
+    let (error_code, text) =
+        match request.require(Operation::Read, Resource::group(message.group_id)) {
+            Ok(()) => (ErrorCode::UNSUPPORTED_VERSION, NOT_STORED),
+            Err(code) => (code, code.message()),
+        };
     request.answer(&StreamsGroupTopologyDescriptionUpdateResponse {
         throttle_time_ms: 0,
         error_code,

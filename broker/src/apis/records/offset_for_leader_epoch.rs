@@ -1,6 +1,8 @@
 //! OffsetForLeaderEpoch (KIP-279, KIP-320): where an epoch ended, so that a consumer notices a log
 //! that was truncated.
 
+use std::cmp::Ordering;
+
 use ringlane_batch::{LeaderEpoch, PartitionIndex};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::offset_for_leader_epoch::{
@@ -26,14 +28,17 @@ pub(crate) async fn handle(request: Request) -> Handled {
             // As in Kafka, a follower checks the epoch before its role. A leader that is cut off
             // learns from that whether it has a successor, also from a replica that was removed.
             if let Some(state) = image.partition(topic.topic, PartitionIndex(asked.partition))
-                && (0..state.leader_epoch.0).contains(&asked.current_leader_epoch)
                 && (message.replica_id >= 0 || state.is_on(shard.broker()))
             {
-                return Err(ErrorCode::FENCED_LEADER_EPOCH);
+                match asked.current_leader_epoch.cmp(&state.leader_epoch.0) {
+                    Ordering::Less if asked.current_leader_epoch >= 0 => {
+                        return Err(ErrorCode::FENCED_LEADER_EPOCH);
+                    }
+                    Ordering::Greater => return Err(ErrorCode::UNKNOWN_LEADER_EPOCH),
+                    _ => {}
+                }
             }
-            let locate =
-                if message.replica_id < 0 { topics::locate_replica } else { topics::locate };
-            let (owner, key) = locate(&shard, &image, topic.topic, asked.partition)?;
+            let (owner, key) = topics::locate(&shard, &image, topic.topic, asked.partition)?;
             Ok((owner, (key, asked.clone())))
         })
     });

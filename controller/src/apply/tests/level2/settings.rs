@@ -26,3 +26,21 @@ fn unregistering_the_broker_with_the_highest_minimum_clears_the_elr() {
     cluster.apply(Command::UnregisterBroker { broker: BrokerId(4) });
     assert!(cluster.state().elr.is_empty());
 }
+
+#[test]
+fn a_dedicated_controller_has_settings_from_level_10_on() {
+    let (controller, key) = (BrokerId(3000), "max.connections");
+    for (level, is_stored) in [(MetadataLevel::V9, false), (MetadataLevel::V10, true)] {
+        let mut cluster = Cluster::new(&[1]);
+        cluster.apply(Extension::finalize(level));
+        let value = crate::RecordValue { version: 1, bytes: Vec::new() };
+        let id = controller.0.to_be_bytes().to_vec();
+        let features = crate::RecordChange::put(crate::RecordKind::NODE_FEATURES, id, value);
+        cluster.apply(Extension::AlterRecords(vec![features]));
+        let changes = vec![ConfigChange::Set { key: key.into(), value: "9".into() }];
+        let resource = ConfigResource::Broker(Some(controller));
+        let alter = Command::AlterConfigs(vec![ConfigAlteration { resource, changes }]);
+        let (image, _) = run(cluster.0, [alter]);
+        assert_eq!(image.broker_configs(Some(controller)).contains_key(key), is_stored);
+    }
+}

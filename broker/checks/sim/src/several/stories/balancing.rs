@@ -313,7 +313,7 @@ fn looking_needs_describe_and_changing_needs_alter() {
 }
 
 #[test]
-fn a_throttle_has_a_value_only_while_it_is_set() {
+fn a_throttle_is_described_only_while_it_is_set() {
     use ringlane_wire::messages::describe_configs::{
         DescribeConfigsRequest, DescribeConfigsResource,
     };
@@ -329,9 +329,6 @@ fn a_throttle_has_a_value_only_while_it_is_set() {
         let frame = frame.expect("a good network");
         let described =
             crate::client::decode::<DescribeConfigsRequest<'_>>(&frame).results.remove(0);
-        assert_eq!(
-            Vec::from_iter(described.configs.iter().map(|it| it.value)),
-            [Some("20000"), None]
-        );
+        assert_eq!(Vec::from_iter(described.configs.iter().map(|it| it.value)), [Some("20000")]);
     });
 }

@@ -43,7 +43,8 @@ fn several_groups_are_described_even_if_one_is_missing() {
     let ended = end(command(&broker, &["group", "describe", "g", "absent", "h"]), b"");
     assert_eq!(ended.code, Some(1));
     assert!(ended.stderr.contains("the group absent does not exist"), "{}", ended.stderr);
-    assert_eq!(ended.stdout.matches("total lag").count(), 2, "{}", ended.stdout);
+    let printed = String::from_utf8_lossy(&ended.stdout);
+    assert_eq!(printed.matches("total lag").count(), 2, "{printed}");
 }
 
 /// `tail -f` goes on for days: a topic may get partitions meanwhile.

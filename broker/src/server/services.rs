@@ -68,7 +68,7 @@ pub(super) async fn start(
 
 /// Refuses settings under which a service cannot work. Returns whether one of them uses TLS.
 pub(super) fn check(config: &BrokerConfig) -> Result<bool, StartError> {
-    rest::check_webhook_listener(config).map_err(failed)?;
+    rest::check_webhook_listener(config)?;
     let mut has_tls = false;
     for (name, setting) in [
         ("console", &config.console_listener),

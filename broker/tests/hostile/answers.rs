@@ -95,7 +95,7 @@ fn a_groups_error_is_at_every_partition_before_offset_fetch_2() {
     let topic = |name, partition_indexes| OffsetFetchRequestTopic { name, partition_indexes };
     let topics = Some(vec![topic("a", vec![0, 5]), topic("b", vec![1])]);
     let request = m::OffsetFetchRequest { group_id: "none", topics, ..Default::default() };
-    let error_code = ErrorCode::COORDINATOR_NOT_AVAILABLE;
+    let error_code = ErrorCode::NOT_COORDINATOR;
     let partitions = ask(&mut connection, 1, &request, |answer| {
         let topics = answer.topics.iter();
         let partitions = topics.flat_map(|topic| {

@@ -24,6 +24,7 @@ use crate::peers;
 use crate::security::{Operation, Principal, Resource, Session, endpoints};
 use crate::server::{ListenerAddresses, tasks};
 use crate::shard::{CONTROLLER_SHARD, Shard};
+use crate::start_error::{StartError, failed};
 
 /// As in `ringlane.webhook.listener`.
 const WEBHOOK: &str = "webhook";
@@ -50,7 +51,7 @@ pub(super) fn takes_certificates(config: &BrokerConfig) -> bool {
 
 /// Refuses a listener for endpoints at whose port another service would respond, because that port
 /// faces the internet, and one that no sender could reach.
-pub(super) fn check_webhook_listener(config: &BrokerConfig) -> Result<(), String> {
+pub(super) fn check_webhook_listener(config: &BrokerConfig) -> Result<(), StartError> {
     let own = HttpListener::parse(&config.webhook_listener).filter(|_| config.is_broker());
     let Some(HttpListener { address, has_tls }) = own else { return Ok(()) };
     for (name, setting) in [
@@ -65,17 +66,18 @@ pub(super) fn check_webhook_listener(config: &BrokerConfig) -> Result<(), String
         let (ip, port) = (address.ip(), address.port());
         let overlaps = ip == other.ip() || ip.is_unspecified() || other.ip().is_unspecified();
         if overlaps && port != 0 && port == other.port() {
-            return Err(format!(
+            return Err(failed(format!(
                 "ringlane.webhook.listener and ringlane.{name}.listener both have the port {port}; \
                  give one of them another"
-            ));
+            )));
         }
     }
     let client_auth = config.security.non_empty("listener.name.https.ssl.client.auth");
     if has_tls && client_auth.is_some_and(|mode| mode.eq_ignore_ascii_case("required")) {
-        return Err("ringlane.webhook.listener: senders have no certificates; set \
-                    listener.name.https.ssl.client.auth=requested"
-            .into());
+        return Err(failed(
+            "ringlane.webhook.listener: senders have no certificates; set \
+                    listener.name.https.ssl.client.auth=requested",
+        ));
     }
     Ok(())
 }

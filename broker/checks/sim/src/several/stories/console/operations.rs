@@ -111,8 +111,14 @@ fn one_partition_is_reset_and_a_topic_knows_its_groups() {
         let (_, group) = browser.get("group?id=billing").await;
         assert_eq!(column(&group["progress"], "committed"), json!([10, 4]));
         for (topic, expected) in [
-            (TOPIC, json!([{ "members": 0, "topics": [TOPIC], "lag": 6 }])),
-            ("other", json!([{ "members": 0, "topics": [], "lag": null }])),
+            (
+                TOPIC,
+                json!([{ "members": 0, "topics": [TOPIC], "lag": 6, "is_lower_bound": false }]),
+            ),
+            (
+                "other",
+                json!([{ "members": 0, "topics": [], "lag": null, "is_lower_bound": false }]),
+            ),
         ] {
             let path = format!("groups/summaries?topic={topic}");
             assert_eq!(browser.call("POST", &path, &json!(["billing"])).await.1, expected);

@@ -26,6 +26,9 @@ calls! {
     TakeSample, "monitor.sample" -> Sample;
     /// Asks a broker for the records and bytes in the partitions that it leads, by topic.
     DescribeUsage, "monitor.usage" -> Vec<(String, i64, u64)>;
+    /// Asks one broker for the partitions whose log is offline there. An only replica stays its
+    /// partition's leader, so the metadata may not tell.
+    ListOfflineLogs, "monitor.offline" -> Vec<(String, i32)>;
 }
 
 /// [`DescribeHealth`] with an argument, which a broker of an older release ignores.

@@ -79,6 +79,7 @@ calls! {
     monitor::health, Describe;
     monitor::sample, Describe;
     monitor::usage, Describe;
+    monitor::offline_logs, Describe;
     registry::append, ClusterAction;
     registry::read, ClusterAction;
     remote::describe, Describe;

@@ -7,7 +7,8 @@ use std::rc::Rc;
 use ringlane_balancer::health::leader_faults;
 use ringlane_client::health::FaultKind;
 use ringlane_console::monitor::{
-    Broker, Core, DescribeTopicHealth, DescribeUsage, Fault, Health, Sample, TakeSample,
+    Broker, Core, DescribeTopicHealth, DescribeUsage, Fault, Health, ListOfflineLogs, Sample,
+    TakeSample,
 };
 use ringlane_controller::{BrokerMode, ClusterImage, Partition, Topic};
 use ringlane_reactor::{BUCKETS_US, Durations, Instant};
@@ -176,6 +177,19 @@ fn sample_core(shard: &Shard) -> Core {
     core.requests = shard.metrics.requests.value();
     core.connections = shard.metrics.connections();
     core
+}
+
+pub(super) async fn offline_logs(
+    request: &Request,
+    _: ListOfflineLogs,
+) -> Result<Vec<(String, i32)>, Failure> {
+    let shard = &request.shard;
+    let of_shard = |shard: &Rc<Shard>| ready(shard.partitions.offline_keys());
+    let keys = shard.router.call_all(shard, of_shard).await.into_iter().flatten();
+    let image = shard.image.current();
+    let named =
+        keys.filter_map(|(id, index)| Some((image.topic_by_id(id)?.name.to_string(), index.0)));
+    Ok(named.filter(|(topic, _)| may_describe(request, topic)).collect())
 }
 
 pub(super) async fn usage(

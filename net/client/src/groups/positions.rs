@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::OffsetDeleteRequest;
 use ringlane_wire::messages::offset_delete::{
     OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
@@ -87,16 +88,35 @@ async fn add_ends(
     let partitions = rows.range(existing).map(|(partition, _)| *partition);
     let led = partitions.filter(|index| info.partitions[*index as usize].leader.is_some());
     let led = Vec::from_iter(led);
-    let starts = find(client, topic, &led, Position::Earliest).await?;
-    let ends = find(client, topic, &led, Position::Latest).await?;
-    for (start, end) in starts.into_iter().zip(ends) {
-        let Some(row) = rows.get_mut(&end.partition) else { continue };
+    let starts = find_online(client, topic, &led, Position::Earliest).await?;
+    for (partition, end) in find_online(client, topic, &led, Position::Latest).await? {
+        let Some((row, start)) = rows.get_mut(&partition).zip(starts.get(&partition)) else {
+            continue;
+        };
         let unread = row.lag.or(row.committed.map(|committed| end.offset - committed));
         row.end = Some(end.offset);
         // Records before the log start are deleted, so nobody will read them.
         row.lag = unread.map(|unread| unread.min(end.offset - start.offset).max(0));
     }
     Ok(())
+}
+
+/// Leaves out the partitions whose leader's log is offline, since a retry would not help.
+async fn find_online(
+    client: &Client,
+    topic: &str,
+    partitions: &[i32],
+    position: Position,
+) -> Result<BTreeMap<i32, OffsetAt>, Error> {
+    let wanted: Vec<_> = partitions.iter().map(|partition| (*partition, position)).collect();
+    let mut found = BTreeMap::new();
+    let asked =
+        client.ask_leaders((crate::Isolation::ReadUncommitted, topic), &wanted, &mut found).await;
+    if asked.is_err_and(|error| error.code() != Some(ErrorCode::KAFKA_STORAGE_ERROR)) {
+        let all = client.list_offsets(topic, &wanted).await?;
+        found.extend(all.into_iter().map(|at| (at.partition, at)));
+    }
+    Ok(found)
 }
 
 async fn find(

@@ -28,7 +28,7 @@ function candidateOf({ schema_type, text, references }) {
  */
 export function registration(latest) {
   const verdict = h("div.stack");
-  const text = h("textarea", { name: "text", rows: 16, required: true, spellcheck: "false" });
+  const text = h("textarea", { name: "text", rows: 10, required: true, spellcheck: "false" });
   const references = h("textarea", { name: "references", placeholder: "name=subject:version" });
   text.value = indentJson(latest?.version.text ?? "");
   references.value = (latest?.version.references ?? [])

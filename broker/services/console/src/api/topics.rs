@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::context::{Context, Reply};
 use crate::error::ApiError;
 use crate::json::Json;
-use crate::monitor::DescribeUsage;
+use crate::monitor::{DescribeUsage, ListOfflineLogs};
 use crate::records;
 
 /// With `ringlane.core.endpoints`, a core's node id is its broker's plus a multiple of this.
@@ -34,8 +34,9 @@ type Usage = BTreeMap<NodeId, Vec<(String, i64, u64)>>;
 
 pub(super) async fn list(context: Context) -> Reply {
     // Unlike Metadata, this comes in pages, between which the shard serves others.
-    let partitions = cluster::partitions(&context.client).await?;
+    let mut partitions = cluster::partitions(&context.client).await?;
     let usage = usage(&context).await.unwrap_or_default();
+    mark_offline_logs(&context, &usage, &mut partitions).await;
     let encode = move || Json::of(&rows(&partitions, &usage));
     context.client.reactor().compute(encode).await.map_err(ApiError::unavailable)
 }
@@ -48,6 +49,20 @@ async fn usage(context: &Context) -> Result<Usage, ApiError> {
         Some((id, context.part(manage::call_node(client, id, &DescribeUsage {})).await.ok()?))
     };
     Ok(join_all(brokers.map(|it| call(it.id))).await.into_iter().flatten().collect())
+}
+
+/// Asks the brokers that have reported their `usage`. Release 0.7 does not know the call.
+async fn mark_offline_logs(context: &Context, usage: &Usage, partitions: &mut Partitions) {
+    let call = async |id| {
+        (id, context.part(manage::call_node(&context.client, id, &ListOfflineLogs {})).await)
+    };
+    for (id, logs) in join_all(usage.keys().map(|id| call(*id))).await {
+        for key in logs.unwrap_or_default() {
+            if let Some(partition) = partitions.get_mut(&key) {
+                partition.offline.push(id);
+            }
+        }
+    }
 }
 
 fn rows<'a>(partitions: &'a Partitions, usage: &Usage) -> Vec<Row<'a>> {

@@ -31,7 +31,7 @@ const PRODUCTION_RATE: f64 = 1_000.0;
 
 /// Each record completes the fetches of two followers and three consumers, each over many
 /// partitions. Three Kafka brokers that share one slow core are saturated even at 100 records/s.
-const PRODUCTION_RATE_PER_CPU: f64 = 30.0;
+const PRODUCTION_RATE_PER_CPU: f64 = 20.0;
 
 const KEYS: u32 = 10_000;
 const MANY_PRODUCERS: u32 = 200;
@@ -326,5 +326,5 @@ fn every_shape_is_a_valid_scenario() {
 
 #[test]
 fn the_production_rate_follows_the_brokers_cpus() {
-    assert_eq!([1, 16, 64].map(production_rate), [30.0, 480.0, 1_000.0].map(Rate::PerSecond));
+    assert_eq!([1, 16, 64].map(production_rate), [20.0, 320.0, 1_000.0].map(Rate::PerSecond));
 }

@@ -40,8 +40,12 @@ impl Local {
         self.0.get(key)?.trim().parse().ok()
     }
 
-    /// Returns the size from which a batch cannot be appended.
+    /// Returns the size from which a batch cannot be appended. A batch that is too large for the
+    /// journal bypasses it, unless the settings forbid that.
     pub(super) fn batch_bytes_max(&self) -> i64 {
+        if self.number("ringlane.journal.bypass.bytes") != Some(-1) {
+            return i64::MAX;
+        }
         self.number("ringlane.journal.file.bytes").map_or(i64::MAX, |bytes| bytes / 2)
     }
 }

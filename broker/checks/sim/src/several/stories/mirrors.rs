@@ -42,9 +42,19 @@ impl Pair {
     }
 
     fn with(source: i32, copy: i32, prepare_source: impl FnOnce(&mut Brokers)) -> Self {
+        Self::with_both(source, copy, prepare_source, |_| {})
+    }
+
+    fn with_both(
+        source: i32,
+        copy: i32,
+        prepare_source: impl FnOnce(&mut Brokers),
+        prepare_copy: impl FnOnce(&mut Brokers),
+    ) -> Self {
         let mut copy = Brokers::new(Options::seed(0), copy);
         let mut pair = Self { source: Site::new(&mut copy, source, 1), copy };
         guarded::enable(&mut pair.copy);
+        prepare_copy(&mut pair.copy);
         pair.copy.start();
         pair.source(|brokers| {
             prepare_source(brokers);

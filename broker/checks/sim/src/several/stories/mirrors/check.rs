@@ -53,17 +53,49 @@ fn settings_of_the_brokers_and_open_transactions_are_reported() {
     let mut pair = Pair::with(1, 1, |source| {
         source.set("offsets.retention.minutes=5000000");
         source.set("log.roll.ms=60000");
-        source.set("message.max.bytes=2000000000");
     });
     pair.source(|source| transact(source, "open", None));
     let warnings = findings(&mut pair, Severity::Warning, |_| {});
     for expected in [
         "offsets.retention.minutes is 5000000 at the source",
         "segment.ms=60000",
-        "raise ringlane.journal.file.bytes",
         "a promotion aborts",
     ] {
         assert!(warnings.contains(expected), "{expected}: {warnings}");
+    }
+}
+
+/// Returns clusters whose source has a batch that is larger than a journal file of the copy.
+fn pair_with_a_large_batch(bypass_of_the_copy: &'static str) -> Pair {
+    let mut pair = Pair::with_both(
+        1,
+        1,
+        |source| source.set("log.segment.bytes=1048576"),
+        |copy| {
+            copy.set("log.segment.bytes=1048576");
+            copy.set(bypass_of_the_copy);
+        },
+    );
+    pair.source(|source| write(source, &"x".repeat(100_000)));
+    pair
+}
+
+#[test]
+fn a_batch_that_is_too_large_for_the_journal_passes_the_check_and_is_mirrored() {
+    let mut pair = pair_with_a_large_batch("ringlane.journal.bypass.bytes=262144");
+    assert_eq!(findings(&mut pair, Severity::Error, |_| {}), "");
+    let warnings = findings(&mut pair, Severity::Warning, |_| {});
+    assert!(!warnings.contains("ringlane.journal"), "{warnings}");
+    pair.mirror();
+    assert_eq!(pair.first_difference(), None);
+}
+
+#[test]
+fn a_batch_that_is_too_large_for_the_journal_is_reported_if_it_may_not_bypass_it() {
+    let mut pair = pair_with_a_large_batch("ringlane.journal.bypass.bytes=-1");
+    for severity in [Severity::Warning, Severity::Error] {
+        let found = findings(&mut pair, severity, |_| {});
+        assert!(found.contains("raise ringlane.journal.file.bytes"), "{found}");
     }
 }
 

@@ -14,8 +14,9 @@ use crate::shard::Shard;
 /// Below this, the remainder and the file system's own log cost as much as the journal.
 const FAST_PENDING_BYTES: u64 = 12 << 10;
 /// A drive needs longer for a durable write only if it has a cache to flush, or a network or a
-/// hypervisor in between.
-const FAST_COMMIT: Duration = Duration::from_micros(100);
+/// hypervisor in between. A virtual disk can get just below 100 µs, and syncing its segments then
+/// doubles the p99 and takes half as much CPU again.
+const FAST_COMMIT: Duration = Duration::from_micros(60);
 /// An append with its sync is three or four such writes, unless the file system does more.
 const FAST_SYNC: Duration = Duration::from_micros(300);
 /// Their lower quartile counts, since the host is busy at startup.
@@ -102,4 +103,20 @@ async fn sample(reactor: &Reactor, file: &DirectFile, appends: bool) -> io::Resu
     }
     samples.sort_unstable();
     Ok(samples[samples.len() / 4])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn are_fast(commit_micros: u64, sync_micros: u64) -> bool {
+        let [commit, sync] = [commit_micros, sync_micros].map(Duration::from_micros);
+        Times { commit, sync }.are_fast()
+    }
+
+    #[test]
+    fn a_virtual_disk_is_slow_at_its_best_and_a_drive_in_memory_is_fast_at_its_worst() {
+        assert!(!are_fast(96, 179));
+        assert!(are_fast(49, 191));
+    }
 }

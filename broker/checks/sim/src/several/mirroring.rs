@@ -185,7 +185,11 @@ async fn read(client: &mut Client, topic: &str) -> Result<Contents, Failure> {
         let fetched =
             client.fetch_each(Isolation::ReadCommitted, (topic, 0), next, 0, visit).await?;
         if std::mem::replace(&mut next, fetched.next_offset) == next {
-            return Ok(Contents { start, records });
+            // A fetch also returns nothing when the remote store is slow.
+            return match next >= fetched.last_stable_offset {
+                true => Ok(Contents { start, records }),
+                false => Err(Failure::Code(ErrorCode::REQUEST_TIMED_OUT)),
+            };
         }
     }
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use ringlane_reactor::Rng;
 use ringlane_reactor::sim::{CrashKind, DiskFaults, NetworkFaults, Options};
 
+use super::tiered;
 use crate::cleanup::UNCLEAN_TOPIC;
 use crate::client::PartitionDescription;
 use crate::coverage;
@@ -56,6 +57,8 @@ pub(super) struct Nemesis {
     backups: BTreeMap<i32, (Backup, bool)>,
     /// A segment was damaged, and may not be repaired yet.
     has_damage: bool,
+    /// All brokers have served together since the last change of an address.
+    have_all_served: bool,
     /// The controllers that may have lost their votes.
     removed_voters: BTreeSet<i32>,
     clones: Option<Clones>,
@@ -75,6 +78,7 @@ impl Nemesis {
             started_badly: BTreeSet::new(),
             backups: BTreeMap::new(),
             has_damage: false,
+            have_all_served: false,
             removed_voters: BTreeSet::new(),
             clones: None,
         }
@@ -239,6 +243,12 @@ impl Nemesis {
     }
 
     fn change_address(&mut self, node: i32) {
+        // A cluster whose original nodes have all moved looks like a restored copy, and only reads
+        // its bucket until an operator's takeover.
+        if tiered::is_on(&self.brokers) && !self.have_all_served {
+            self.calm();
+        }
+        self.have_all_served = false;
         self.end_process(node);
         // Resets and closes leave from the old address.
         self.brokers.simulation.run_for(Duration::from_millis(self.rng.below(500)));
@@ -384,6 +394,7 @@ impl Nemesis {
         }
         self.restart_failed();
         self.brokers.start();
+        self.have_all_served = true;
         self.clones.iter().for_each(|clones| clones.stop(&mut self.brokers));
         if !std::mem::take(&mut self.removed_voters).is_empty() {
             self.brokers.wait_in_sync();

@@ -48,18 +48,18 @@ pub enum InvalidEndpoint {
     /// A URL would have to escape the secret.
     #[error("Use only letters, digits, '-', '_' and '.' in a secret for a URL.")]
     SecretCharacters,
-    /// A header cannot carry the secret.
-    #[error("Use only ASCII characters, and no spaces, in a secret for a header.")]
-    HeaderCharacters,
-    /// The secret is no key of Standard Webhooks.
-    #[error("A Standard Webhooks secret must be whsec_ followed by 16 bytes or more in base64.")]
-    StandardKey,
     /// Too many rotations have kept their old secret.
     #[error(
         "The endpoint already has {OLD_SECRETS_MAX} old secrets that are still valid; let them \
          expire, or rotate without keeping old secrets."
     )]
     OldSecrets,
+    /// A header cannot carry the secret.
+    #[error("Use only ASCII characters, and no spaces, in a secret for a header.")]
+    HeaderCharacters,
+    /// The secret is no key of Standard Webhooks.
+    #[error("A Standard Webhooks secret must be whsec_ followed by 16 bytes or more in base64.")]
+    StandardKey,
 }
 
 impl Endpoint {

@@ -274,7 +274,8 @@ impl Default for CleanerConfig {
     }
 }
 
-/// How the logs of a shard use their device. The default switches all of it off.
+/// How the logs of a shard use their device. The default switches all of it off. A broker starts
+/// from [`IoConfig::of_broker`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct IoConfig {
@@ -300,4 +301,23 @@ pub struct IoConfig {
     pub direct_cache_bytes_max: u64,
     /// From this many unchanged bytes on, checkpoints keep them in a base file. 0: never.
     pub checkpoint_base_bytes: u64,
+}
+
+impl IoConfig {
+    /// Returns the values of a broker with default settings, for a shard's home directory. The
+    /// broker derives `journal_files_max` from the size of the volume.
+    pub fn of_broker() -> Self {
+        Self {
+            paces_commits: true,
+            avoids_blocking: true,
+            grows_journal: true,
+            keeps_journal_sparse: false,
+            defers_journal: false,
+            defers_space: true,
+            reserve_bytes: 32 << 20,
+            journal_files_max: 0,
+            direct_cache_bytes_max: 512 << 20,
+            checkpoint_base_bytes: 256 << 10,
+        }
+    }
 }

@@ -7,7 +7,7 @@ use ringlane_reactor::sim::{CrashKind, Options};
 use crate::common::{each_seed, seeds};
 use crate::roles::Role;
 use crate::world::{Life, World};
-use crate::write_once::{Load, each_load};
+use crate::write_once::{Load, each_broker_load, each_load};
 
 const SEEDS: u64 = 4;
 const LIVES: usize = 2;
@@ -68,4 +68,9 @@ fn a_cut_at_any_operation_takes_nothing_that_was_told() {
 #[test]
 fn a_cut_at_any_operation_takes_nothing_that_was_written_once() {
     each_load(seeds(SEEDS / 2), cut_everywhere);
+}
+
+#[test]
+fn a_cut_at_any_operation_takes_nothing_from_a_broker() {
+    each_broker_load(seeds(SEEDS / 2), cut_everywhere);
 }

@@ -9,7 +9,7 @@ use crate::common::{each_seed, seeds};
 use crate::process::Process;
 use crate::roles::Role;
 use crate::world::{Life, World};
-use crate::write_once::{Load, each_load};
+use crate::write_once::{Load, each_broker_load, each_load};
 
 const SEEDS: u64 = 80;
 /// Seed 282: a round skipped a producer snapshot that found no space. A later round left it torn
@@ -107,4 +107,9 @@ fn a_full_disk_takes_nothing_that_was_told() {
 #[test]
 fn a_full_disk_takes_nothing_that_was_written_once() {
     each_load(seeds(SEEDS / 2), run);
+}
+
+#[test]
+fn a_full_disk_takes_nothing_from_a_broker() {
+    each_broker_load(seeds(SEEDS / 2), run);
 }

@@ -63,3 +63,8 @@ fn a_crash_takes_nothing_that_was_written_once() {
         assert_eq!(steps::unreached(), [""; 0]);
     }
 }
+
+#[test]
+fn a_crash_takes_nothing_from_a_broker() {
+    write_once::each_broker_load(seeds(SEEDS), run);
+}

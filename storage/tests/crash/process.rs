@@ -94,9 +94,29 @@ impl Process {
         };
         let manager = |reactor| {
             let (recovered, config) = (recovered.clone(), config.clone());
-            LogManager::with_write_once(reactor, data(), recovered, config, start.load.config)
+            let manager =
+                LogManager::with_write_once(reactor, data(), recovered, config, start.load.config);
+            manager.set_io_config(start.load.io);
+            manager
         };
         let managers: Vec<LogManager> = reactors.iter().map(manager).collect();
+        let begin = async || {
+            for manager in &managers {
+                manager.checkpoint_recovered_logs().await?;
+            }
+            let disk = reactors[0].disk();
+            recovered.end_acceptance(&disk, data()).await?;
+            for manager in &managers {
+                manager.open_journal().await?;
+            }
+            recovered.remove_leftovers(&disk, data(), reactors.len() as u16).await
+        };
+        // A new broker gets its logs after startup, so its journals defer their space.
+        let creates_logs_later =
+            start.load.io.defers_space && directory.partitions().await?.is_empty();
+        if creates_logs_later {
+            begin().await?;
+        }
         let (mut logs, mut refused) = (Vec::new(), Refused::new());
         for number in 0..start.roles.len() {
             let manager = &managers[shard_of(number, &start)];
@@ -105,15 +125,9 @@ impl Process {
                 Err(error) => _ = refused.insert(number, error),
             }
         }
-        for manager in &managers {
-            manager.checkpoint_recovered_logs().await?;
+        if !creates_logs_later {
+            begin().await?;
         }
-        let disk = reactors[0].disk();
-        recovered.end_acceptance(&disk, data()).await?;
-        for manager in &managers {
-            manager.open_journal().await?;
-        }
-        recovered.remove_leftovers(&disk, data(), reactors.len() as u16).await?;
         let rng = Rng::new(start.seed);
         let background = Vec::new();
         Ok((Self { start, directory, managers, logs, rng, background }, refused))

@@ -55,7 +55,12 @@ impl Process {
         for number in 0..self.logs.len() {
             let log = &self.logs[number];
             // A durable log may hold back what the journal does not prove yet.
-            let end = if log.config().durable { log.durable_end().0 } else { log.log_end().0 };
+            let end = match (log.config().durable, self.start.load.io.avoids_blocking) {
+                (true, _) => log.durable_end().0,
+                // A worker may still be writing the last batches, which are not acknowledged yet.
+                (false, true) => log.acknowledgeable_end().0,
+                (false, false) => log.log_end().0,
+            };
             self.told(number, |told| told.kept_end = told.kept_end.max(end));
         }
     }

@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use ringlane_reactor::Rng;
 use ringlane_reactor::sim::{CrashKind, DiskFaults, Options};
-use ringlane_storage::{LogConfig, SegmentWriter, WriteOnceConfig, WriteOnceStats};
+use ringlane_storage::{IoConfig, LogConfig, SegmentWriter, WriteOnceConfig, WriteOnceStats};
 
 use crate::common::{each_seed, seeds};
 use crate::process::Process;
@@ -21,6 +21,7 @@ const SCALE: u64 = 14;
 #[derive(Clone)]
 pub(crate) struct Load {
     pub(crate) config: WriteOnceConfig,
+    pub(crate) io: IoConfig,
     /// Multiplies the sizes of values and segments.
     pub(crate) scale: u64,
     /// Whether the run had a sync entry, and a direct write.
@@ -29,7 +30,8 @@ pub(crate) struct Load {
 
 impl Default for Load {
     fn default() -> Self {
-        Self { config: WriteOnceConfig::default(), scale: 1, reached: Rc::default() }
+        let (config, io) = Default::default();
+        Self { config, io, scale: 1, reached: Rc::default() }
     }
 }
 
@@ -54,6 +56,16 @@ impl Load {
             config.pending_bytes_min *= 3;
         }
         Self { config, scale: SCALE, ..Self::default() }
+    }
+
+    /// Returns this load with a broker's use of the device. Its sizes shrink as the journal's have.
+    pub(crate) fn on_broker(self, seed: u64) -> Self {
+        let (mut rng, mut io) = (Rng::new(seed ^ 0xb20c), IoConfig::of_broker());
+        (io.reserve_bytes, io.journal_files_max) = (4 << 10, 6);
+        io.checkpoint_base_bytes = 1 + rng.below(200);
+        // As in a directory that is not the shard's home.
+        io.defers_journal = rng.one_in(3);
+        Self { io, ..self }
     }
 
     pub(crate) fn scaled(&self, config: LogConfig) -> LogConfig {
@@ -81,6 +93,13 @@ pub(crate) fn each_load(seeds: Range<u64>, run: impl Fn(u64, Load)) {
     assert!(direct.get() >= count / 4, "{direct:?} of {count} runs had a direct write");
 }
 
+/// Calls `run` with a broker's use of the device: for each seed with small batches, and with the
+/// load of [`each_load`].
+pub(crate) fn each_broker_load(seeds: Range<u64>, run: impl Fn(u64, Load)) {
+    each_seed("crash", seeds.clone(), |seed| run(seed, Load::default().on_broker(seed)));
+    each_load(seeds, |seed, load| run(seed, load.on_broker(seed)));
+}
+
 /// Appends until a log is offline, and lets the checkpoint run that follows that.
 async fn append_until_failure(process: &mut Process) {
     for _ in 0..60 {
@@ -97,19 +116,26 @@ async fn append_until_failure(process: &mut Process) {
 }
 
 /// After a failed sync, the next process finds pages in the cache that the disk does not have.
+fn fail_syncs(seed: u64, load: Load) {
+    let mut world = World::new(Options::seed(seed), vec![Role::Kept; 3], 8);
+    world.load = load;
+    let mut process = world.boot(1, seed, Process::start).expect("nothing interrupts it");
+    let faults = DiskFaults { sync_error_one_in: 20, ..DiskFaults::default() };
+    world.simulation.set_disk_faults(world.host, faults);
+    let work = move |_| async move { append_until_failure(&mut process).await };
+    world.simulation.block_on(world.host, work);
+    world.simulation.crash(world.host, CrashKind::Process);
+    world.simulation.set_disk_faults(world.host, DiskFaults::default());
+    world.live(Life { seed, shards: 1, steps: 5, closes: false, kind: CrashKind::Power }, None);
+    world.finish(1);
+}
+
 #[test]
 fn a_failed_sync_takes_nothing_that_was_acknowledged_before_or_after_the_restart() {
-    each_load(seeds(80), |seed, load| {
-        let mut world = World::new(Options::seed(seed), vec![Role::Kept; 3], 8);
-        world.load = load;
-        let mut process = world.boot(1, seed, Process::start).expect("nothing interrupts it");
-        let faults = DiskFaults { sync_error_one_in: 20, ..DiskFaults::default() };
-        world.simulation.set_disk_faults(world.host, faults);
-        let work = move |_| async move { append_until_failure(&mut process).await };
-        world.simulation.block_on(world.host, work);
-        world.simulation.crash(world.host, CrashKind::Process);
-        world.simulation.set_disk_faults(world.host, DiskFaults::default());
-        world.live(Life { seed, shards: 1, steps: 5, closes: false, kind: CrashKind::Power }, None);
-        world.finish(1);
-    });
+    each_load(seeds(80), fail_syncs);
+}
+
+#[test]
+fn a_failed_sync_takes_nothing_from_a_broker() {
+    each_broker_load(seeds(40), fail_syncs);
 }

@@ -4,6 +4,7 @@
 mod beside;
 #[path = "../common/mod.rs"]
 mod common;
+mod copy_source;
 mod failures;
 mod reset;
 

@@ -179,7 +179,7 @@ impl Device {
             return Duration::ZERO;
         }
         let now = self.0.reactor.coarse_now();
-        let delay = self.0.scheduler.lock().pacing.admit(now, has_queued) - now;
+        let delay = self.0.scheduler.lock().admit_commit(now, has_queued) - now;
         self.0.stats.borrow_mut().paced_commits += u64::from(!delay.is_zero());
         delay
     }
@@ -266,7 +266,7 @@ impl Device {
     /// device has at least that bandwidth.
     pub fn wrote_file(&self, bytes: u64, began: Instant) {
         let took = self.0.reactor.now() - began + BURST;
-        self.0.scheduler.lock().headroom.raise(bytes as f64 / took.as_secs_f64());
+        self.0.scheduler.lock().estimate.raise(bytes as f64 / took.as_secs_f64());
     }
 
     fn report(&self, count: impl FnOnce(&mut Report)) {
@@ -277,12 +277,9 @@ impl Device {
         }
         self.0.next_report.set(now + REPORT_INTERVAL);
         let mut state = self.0.scheduler.lock();
-        if report.appended_bytes > 0 {
-            state.budget.appended(now, report.appended_bytes);
-        }
-        state.headroom.report(now, report);
+        state.report(now, report);
         self.0.prefers_writing_once.set(state.headroom.prefers_writing_once());
-        self.0.written_max.set(state.headroom.written_max() as u64);
+        self.0.written_max.set(state.estimate.bandwidth() as u64);
     }
 
     /// Reports that the syncs of `count` files ran from `began` until now.
@@ -298,7 +295,7 @@ impl Device {
 
     /// Raises [`DeviceEstimate::bytes_per_second`] to a bandwidth that was measured beforehand.
     pub fn assume_bandwidth(&self, bytes_per_second: u64) {
-        self.0.scheduler.lock().headroom.assume(bytes_per_second as f64);
+        self.0.scheduler.lock().estimate.assume(bytes_per_second as f64);
     }
 
     /// Returns from how many bytes on a sync of their file should replace the journal. `None`
@@ -323,7 +320,7 @@ impl Device {
         self.report(|_| ());
         let state = self.0.scheduler.lock();
         DeviceEstimate {
-            bytes_per_second: state.headroom.bandwidth(),
+            bytes_per_second: state.estimate.limit(),
             sync_time: self.0.sync_time.get(),
             flush_time: self.0.queue.borrow().shortest_commit,
             break_even_bytes: self.break_even_bytes(),
@@ -350,13 +347,13 @@ impl Device {
 
     /// Waits until the budget allows a background write of `bytes`.
     pub async fn admit_write(&self, bytes: u64) {
-        let start = self.0.scheduler.lock().budget.admit_write(self.0.reactor.now(), bytes);
+        let start = self.0.scheduler.lock().admit_write(self.0.reactor.now(), bytes);
         self.wait_until(start).await;
     }
 
     /// Waits until the budget allows a read of `bytes` that the page cache does not have.
     pub async fn admit_read(&self, bytes: u64) {
-        let start = self.0.scheduler.lock().budget.admit_read(self.0.reactor.now(), bytes);
+        let start = self.0.scheduler.lock().admit_read(self.0.reactor.now(), bytes);
         self.wait_until(start).await;
     }
 
@@ -376,7 +373,7 @@ impl Device {
 
     /// Returns the budget of background writes beside commits, in bytes a second.
     pub fn background_rate(&self) -> u64 {
-        self.0.scheduler.lock().budget.rate()
+        self.0.scheduler.lock().background_rate()
     }
 
     /// Returns what this handle has measured.

@@ -1,9 +1,10 @@
 //! The I/O scheduler of one device, which all shards of the process share. Commits come first:
 //! `pacing` spaces them, and `budget` gives all other I/O the rate that does not delay them.
-//! `headroom` says whether appends fit through the journal. All are plain functions over state and
-//! `now`. [`crate::Device`] does the waiting.
+//! `headroom` says whether appends fit through the journal. All are plain functions over their
+//! state, one `estimate` of the device, and `now`. [`crate::Device`] does the waiting.
 
 mod budget;
+mod estimate;
 mod headroom;
 mod pacing;
 
@@ -18,9 +19,10 @@ use crate::clock::Instant;
 use crate::linux::{BlockCounters, BlockDevice};
 use crate::sync::OneshotSender;
 use budget::Budget;
+pub(crate) use estimate::EVIDENCE_MAX;
+use estimate::Estimate;
 use headroom::Headroom;
 pub(crate) use headroom::Report;
-pub(crate) use pacing::EVIDENCE_MAX;
 use pacing::Pacing;
 
 /// The latency of a larger commit depends on its size, so it says little about the device.
@@ -64,6 +66,7 @@ pub(crate) struct Scheduler {
 
 #[derive(Default)]
 pub(crate) struct State {
+    pub(crate) estimate: Estimate,
     pub(crate) pacing: Pacing,
     pub(crate) budget: Budget,
     pub(crate) headroom: Headroom,
@@ -73,6 +76,37 @@ pub(crate) struct State {
     pub(crate) logged_commit: (Instant, Duration),
     /// By directory, because a host without syncfs(2) syncs only the files below it.
     pub(crate) syncs: BTreeMap<PathBuf, SharedSyncs>,
+}
+
+impl State {
+    /// Returns when a small commit may start: see [`Pacing::admit`].
+    pub(crate) fn admit_commit(&mut self, now: Instant, has_queued: bool) -> Instant {
+        self.pacing.admit(&self.estimate, now, has_queued)
+    }
+
+    pub(crate) fn admit_write(&mut self, now: Instant, bytes: u64) -> Instant {
+        self.budget.admit_write(&self.estimate, now, bytes)
+    }
+
+    pub(crate) fn admit_read(&mut self, now: Instant, bytes: u64) -> Instant {
+        self.budget.admit_read(&self.estimate, now, bytes)
+    }
+
+    pub(crate) fn admit_deletion(&mut self, now: Instant, bytes: u64) -> Instant {
+        self.budget.admit_deletion(&self.estimate, now, bytes)
+    }
+
+    pub(crate) fn background_rate(&self) -> u64 {
+        self.budget.rate(&self.estimate)
+    }
+
+    pub(crate) fn report(&mut self, now: Instant, report: Report) {
+        if report.appended_bytes > 0 {
+            self.estimate.appended(now, report.appended_bytes);
+            self.budget.note_activity(now);
+        }
+        self.headroom.report(&mut self.estimate, now, report);
+    }
 }
 
 /// The syncs of the file system that the shards have asked for. They are numbered from 1.
@@ -128,16 +162,19 @@ impl Scheduler {
         took: Duration,
         computed: Option<Duration>,
     ) {
-        let mut state = self.lock();
+        let State { estimate, pacing, budget, .. } = &mut *self.lock();
         if let Some(computed) = computed {
-            state.pacing.weigh(took, computed);
+            estimate.weigh(took, computed);
         }
         let sample = (bytes <= SMALL_COMMIT_BYTES).then_some(took);
-        state.pacing.commit_ended(sample);
-        let service = state.pacing.service();
-        state.budget.commit_ended(now, sample, service);
-        if self.is_fast() != state.pacing.is_fast() {
-            self.is_fast.store(state.pacing.is_fast(), Ordering::Relaxed);
+        if let Some(took) = sample {
+            estimate.small_commit_ended(took);
+        }
+        estimate.appended(now, 0);
+        pacing.commit_ended();
+        budget.commit_ended(estimate, now, sample);
+        if self.is_fast() != estimate.is_fast() {
+            self.is_fast.store(estimate.is_fast(), Ordering::Relaxed);
         }
     }
 }

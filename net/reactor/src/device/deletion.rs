@@ -150,7 +150,7 @@ impl Device {
         }
         let _work = self.begin_background(BackgroundWork::Deletion);
         while len > 0 && !self.is_filling() {
-            let start = self.0.scheduler.lock().budget.admit_deletion(reactor.now(), step);
+            let start = self.0.scheduler.lock().admit_deletion(reactor.now(), step);
             self.wait_until(start).await;
             len = (len - 1) / step * step;
             let began = reactor.now();

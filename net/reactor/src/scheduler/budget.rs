@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use super::estimate::Estimate;
 use crate::clock::Instant;
 
 const MIB: u64 = 1 << 20;
@@ -30,7 +31,6 @@ pub(crate) struct Budget {
     /// The bytes of files that wait for their deletion.
     pub(crate) deletion_backlog: u64,
     rate: u64,
-    append_rate: u64,
     active_until: Instant,
     /// When the I/O that was admitted so far is paid for.
     paid_at: Instant,
@@ -45,7 +45,6 @@ struct Interval {
     began: Instant,
     commits: u32,
     slow_commits: u32,
-    appended_bytes: u64,
     has_background: bool,
 }
 
@@ -54,7 +53,6 @@ impl Default for Budget {
         Self {
             deletion_backlog: 0,
             rate: RATE_AT_START,
-            append_rate: 0,
             active_until: Instant::default(),
             paid_at: Instant::default(),
             next_deletion: Instant::default(),
@@ -70,58 +68,54 @@ fn time_for(bytes: u64, rate: u64) -> Duration {
 
 impl Budget {
     /// In bytes a second.
-    pub(crate) fn rate(&self) -> u64 {
-        self.rate.max(2 * self.append_rate)
+    pub(crate) fn rate(&self, drive: &Estimate) -> u64 {
+        self.rate.max(2 * drive.append_rate())
     }
 
-    /// `sample` is the time of a small commit, and `service` that on the undisturbed device.
+    /// `sample` is the time of a small commit.
     pub(crate) fn commit_ended(
         &mut self,
+        drive: &Estimate,
         now: Instant,
         sample: Option<Duration>,
-        service: Duration,
     ) {
         self.note_activity(now);
         if let Some(took) = sample {
+            let service = drive.service();
             let limit = (4 * service).max(service + Duration::from_micros(500));
             self.interval.commits += 1;
             self.interval.slow_commits += u32::from(took > limit);
         }
     }
 
-    pub(crate) fn appended(&mut self, now: Instant, bytes: u64) {
-        self.note_activity(now);
-        self.interval.appended_bytes += bytes;
-    }
-
     /// Returns when `bytes` may be written.
-    pub(crate) fn admit_write(&mut self, now: Instant, bytes: u64) -> Instant {
+    pub(crate) fn admit_write(&mut self, drive: &Estimate, now: Instant, bytes: u64) -> Instant {
         if now >= self.active_until {
             return now;
         }
         self.interval.has_background = true;
         let start = self.paid_at.clamp(now, now + WAIT_MAX);
-        self.paid_at = start + time_for(bytes, self.rate());
+        self.paid_at = start + time_for(bytes, self.rate(drive));
         start
     }
 
     /// Returns when `bytes` may be read.
-    pub(crate) fn admit_read(&mut self, now: Instant, bytes: u64) -> Instant {
-        self.admit_write(now, bytes / CHEAP_FRACTION)
+    pub(crate) fn admit_read(&mut self, drive: &Estimate, now: Instant, bytes: u64) -> Instant {
+        self.admit_write(drive, now, bytes / CHEAP_FRACTION)
     }
 
     /// Returns when the blocks of `bytes` may be freed. The cost of that is the file system's
     /// commit and the device's discard, so the gap also follows the measured time of a step.
-    pub(crate) fn admit_deletion(&mut self, now: Instant, bytes: u64) -> Instant {
+    pub(crate) fn admit_deletion(&mut self, drive: &Estimate, now: Instant, bytes: u64) -> Instant {
         if now >= self.active_until {
             return now;
         }
         self.interval.has_background = true;
-        let keeping_up = time_for(bytes, 2 * self.append_rate);
+        let keeping_up = time_for(bytes, 2 * drive.append_rate());
         let gap = (self.deletion_step * (DELETION_PAUSES + 1)).min(keeping_up).min(WAIT_MAX);
         let start = self.next_deletion.max(now);
         let rate =
-            self.rate().max(self.deletion_backlog / DELETION_BACKLOG_SECONDS / CHEAP_FRACTION);
+            self.rate(drive).max(self.deletion_backlog / DELETION_BACKLOG_SECONDS / CHEAP_FRACTION);
         self.next_deletion = start + gap.max(time_for(bytes / CHEAP_FRACTION, rate));
         start
     }
@@ -130,16 +124,14 @@ impl Budget {
         self.deletion_step = took;
     }
 
-    fn note_activity(&mut self, now: Instant) {
+    /// Notes a commit or an append, which background work could delay.
+    pub(crate) fn note_activity(&mut self, now: Instant) {
         self.active_until = now + IDLE;
-        let length = now - self.interval.began;
-        if length < INTERVAL {
+        if now - self.interval.began < INTERVAL {
             return;
         }
         let ended = std::mem::take(&mut self.interval);
         self.interval.began = now;
-        let append_rate = (ended.appended_bytes as f64 / length.as_secs_f64()) as u64;
-        self.append_rate = (self.append_rate + append_rate) / 2;
         if ended.has_background {
             let is_disturbing = ended.slow_commits * SLOW_ONE_IN > ended.commits;
             let rate = if is_disturbing { self.rate / 2 } else { self.rate + self.rate / 8 };
@@ -155,40 +147,46 @@ mod tests {
     const MS: Duration = Duration::from_millis(1);
 
     /// Runs three seconds of background writes beside commits that take `took`.
-    fn after(took: Duration, appended_each_ms: u64) -> (Budget, Instant) {
-        let (mut budget, mut now) = (Budget::default(), Instant::default());
+    fn after(took: Duration, appended_each_ms: u64) -> (Budget, Estimate, Instant) {
+        let (mut budget, mut drive, mut now) = <(Budget, Estimate, Instant)>::default();
+        drive.small_commit_ended(MS / 4);
         for _ in 0..3000 {
             now = now + MS;
-            budget.commit_ended(now, Some(took), MS / 4);
-            budget.appended(now, appended_each_ms);
-            budget.admit_write(now, 1);
+            drive.appended(now, appended_each_ms);
+            budget.commit_ended(&drive, now, Some(took));
+            budget.admit_write(&drive, now, 1);
         }
-        (budget, now + MS)
+        (budget, drive, now + MS)
+    }
+
+    fn rate_after(took: Duration, appended_each_ms: u64) -> u64 {
+        let (budget, drive, _) = after(took, appended_each_ms);
+        budget.rate(&drive)
     }
 
     #[test]
     fn the_rate_follows_the_latency_of_commits_and_keeps_up_with_appends() {
-        assert!(after(MS / 4, 0).0.rate() > 16 * RATE_AT_START);
-        assert_eq!(after(5 * MS, 0).0.rate(), RATE_MIN);
-        assert_eq!(after(5 * MS, MIB).0.rate().div_ceil(MIB), 2000);
+        assert!(rate_after(MS / 4, 0) > 16 * RATE_AT_START);
+        assert_eq!(rate_after(5 * MS, 0), RATE_MIN);
+        assert_eq!(rate_after(5 * MS, MIB).div_ceil(MIB), 2000);
     }
 
     #[test]
     fn nothing_starves_and_nothing_waits_on_an_idle_device() {
-        let (mut budget, now) = after(5 * MS, 0);
-        assert_eq!(budget.admit_write(now, RATE_MIN / 8), now);
-        assert_eq!(budget.admit_write(now, 100 * RATE_MIN), now + 125 * MS);
-        assert_eq!(budget.admit_read(now, 1), now + WAIT_MAX);
-        assert_eq!(budget.admit_write(now + IDLE, 1), now + IDLE);
+        let (mut budget, drive, now) = after(5 * MS, 0);
+        assert_eq!(budget.admit_write(&drive, now, RATE_MIN / 8), now);
+        assert_eq!(budget.admit_write(&drive, now, 100 * RATE_MIN), now + 125 * MS);
+        assert_eq!(budget.admit_read(&drive, now, 1), now + WAIT_MAX);
+        assert_eq!(budget.admit_write(&drive, now + IDLE, 1), now + IDLE);
     }
 
     #[test]
     fn a_large_backlog_is_deleted_as_fast_as_the_pauses_allow() {
         for (backlog, gap_us) in [(1 << 30, 31_250), (60 << 30, 3906), (10 << 40, 2000)] {
-            let (mut budget, now) = after(5 * MS, 0);
+            let (mut budget, drive, now) = after(5 * MS, 0);
             budget.deletion_backlog = backlog;
             budget.deletion_step_ended(MS / 2);
-            let [first, second] = [(); 2].map(|()| budget.admit_deletion(now, 4 * MIB));
+            let [first, second] = [(); 2].map(|()| budget.admit_deletion(&drive, now, 4 * MIB));
             assert_eq!((second - first).as_micros(), gap_us);
         }
     }
@@ -196,9 +194,9 @@ mod tests {
     #[test]
     fn slow_deletions_pause_unless_appends_would_outrun_them() {
         for (appended_each_ms, gap_ms) in [(0, 80), (MIB / 10, 20)] {
-            let (mut budget, now) = after(MS / 4, appended_each_ms);
+            let (mut budget, drive, now) = after(MS / 4, appended_each_ms);
             budget.deletion_step_ended(20 * MS);
-            let [first, second] = [(); 2].map(|()| budget.admit_deletion(now, 4 * MIB));
+            let [first, second] = [(); 2].map(|()| budget.admit_deletion(&drive, now, 4 * MIB));
             assert_eq!((first, (second - first).as_millis()), (now, gap_ms));
         }
     }

@@ -11,6 +11,7 @@
 
 use std::time::Duration;
 
+use super::estimate::Estimate;
 use crate::clock::Instant;
 
 /// Rates are taken over this time. A rate of writes must last for two, so that no burst counts.
@@ -55,11 +56,7 @@ pub(crate) struct Report {
 #[derive(Default)]
 pub(crate) struct Headroom {
     route: Route,
-    written_max: f64,
     journaled_max: f64,
-    /// `written_max` includes a measurement of the device's bandwidth.
-    is_measured: bool,
-    had_standing_queue: bool,
     /// When [`Report::has_queued`] was last set.
     queued_at: Instant,
     limit_known_until: Instant,
@@ -124,46 +121,28 @@ impl Headroom {
         self.prefers_writing_once() || self.lacks_iops.lasts(now)
     }
 
-    pub(crate) fn written_max(&self) -> f64 {
-        self.written_max
-    }
-
-    /// Returns the most that the device has written, once that may be its limit.
-    pub(crate) fn bandwidth(&self) -> Option<f64> {
-        (self.is_measured || self.had_standing_queue).then_some(self.written_max)
-    }
-
-    /// Takes a measurement of the device's bandwidth.
-    pub(crate) fn assume(&mut self, bytes_per_second: f64) {
-        self.is_measured = true;
-        self.raise(bytes_per_second);
-    }
-
-    /// Takes a rate of writes that the device has shown, and may exceed.
-    pub(crate) fn raise(&mut self, bytes_per_second: f64) {
-        self.written_max = self.written_max.max(bytes_per_second);
-    }
-
-    pub(crate) fn report(&mut self, now: Instant, report: Report) {
+    pub(crate) fn report(&mut self, drive: &mut Estimate, now: Instant, report: Report) {
         // The clocks of the shards are coarse, so they differ.
         let now = now.max(self.reported_at);
         self.period.appended_bytes += report.appended_bytes;
         self.period.written_bytes += report.written_bytes;
         self.period.committed_bytes += report.committed_bytes;
         self.period.has_standing_queue |= report.has_standing_queue;
-        self.had_standing_queue |= report.has_standing_queue;
+        if report.has_standing_queue {
+            drive.queue_stood();
+        }
         if report.has_queued {
             self.queued_at = now;
         }
         if now >= self.period_began + PERIOD {
-            self.end_period(now);
+            self.end_period(drive, now);
         }
-        let is_exceeded = self.exceeds_ceiling(now, report.appended_bytes);
+        let is_exceeded = self.exceeds_ceiling(drive, now, report.appended_bytes);
         if self.route != Route::Journal || self.lacks_iops.lasts(now) {
             return;
         }
         let is_limit_known =
-            self.is_measured || now < self.limit_known_until || self.slow_period.lasts(now);
+            drive.is_measured() || now < self.limit_known_until || self.slow_period.lasts(now);
         if report.has_standing_queue || is_limit_known && is_exceeded {
             let [last, earlier] = std::mem::take(&mut self.last_committed);
             let committed_before =
@@ -174,17 +153,21 @@ impl Headroom {
         }
     }
 
-    fn shown(&self) -> f64 {
-        self.journaled_max.max(USABLE_SHARE * self.written_max / 2.0)
+    fn shown(&self, drive: &Estimate) -> f64 {
+        self.journaled_max.max(USABLE_SHARE * drive.bandwidth() / 2.0)
     }
 
-    fn ceiling(&self, now: Instant) -> f64 {
-        if self.slow_period.lasts(now) { self.shown().min(self.slow_ceiling) } else { self.shown() }
+    fn ceiling(&self, drive: &Estimate, now: Instant) -> f64 {
+        if self.slow_period.lasts(now) {
+            self.shown(drive).min(self.slow_ceiling)
+        } else {
+            self.shown(drive)
+        }
     }
 
     /// A leaky bucket, which notices a rise sooner than the rate of a period would.
-    fn exceeds_ceiling(&mut self, now: Instant, appended_bytes: u64) -> bool {
-        let rate = TOLERANCE * self.ceiling(now);
+    fn exceeds_ceiling(&mut self, drive: &Estimate, now: Instant, appended_bytes: u64) -> bool {
+        let rate = TOLERANCE * self.ceiling(drive, now);
         let elapsed = now - std::mem::replace(&mut self.reported_at, now);
         let excess = (self.excess_bytes - rate * elapsed.as_secs_f64()).max(0.0);
         let excess = excess + appended_bytes as f64;
@@ -193,18 +176,18 @@ impl Headroom {
         excess > most
     }
 
-    fn end_period(&mut self, now: Instant) {
+    fn end_period(&mut self, drive: &mut Estimate, now: Instant) {
         let (appended, written) = self.rates(now);
         self.last_committed = [self.rate(now, self.period.committed_bytes), self.last_committed[0]];
-        self.raise(written.min(self.last_written));
+        drive.raise(written.min(self.last_written));
         // Large appends bypass the journal anyway, so they show nothing about it.
         self.count_calm_period(appended.min(self.last_committed[0]));
         let is_out = match self.route {
             Route::Journal => false,
-            Route::Trial(trial) => self.end_trial(now, trial),
+            Route::Trial(trial) => self.end_trial(drive, now, trial),
             Route::Once => true,
         };
-        let stays_out = is_out && appended > self.ceiling(now);
+        let stays_out = is_out && appended > self.ceiling(drive, now);
         self.route = if stays_out { Route::Once } else { Route::Journal };
         (self.period_began, self.period, self.last_written) = (now, Report::default(), written);
     }
@@ -222,11 +205,11 @@ impl Headroom {
     }
 
     /// Finds out why the queue stood. Returns whether writing once helps.
-    fn end_trial(&mut self, now: Instant, trial: Trial) -> bool {
+    fn end_trial(&mut self, drive: &Estimate, now: Instant, trial: Trial) -> bool {
         let (appended, written) = self.rates(now);
         // Otherwise the load has fallen, which also explains fewer writes.
         let is_queued = now < self.queued_at + PERIOD / 2;
-        let is_new_load = appended > TOLERANCE * self.shown();
+        let is_new_load = appended > TOLERANCE * self.shown(drive);
         let gain_min = if is_new_load { NEW_LOAD_GAIN_MIN } else { KNOWN_LOAD_GAIN_MIN };
         if is_queued && written < gain_min * trial.committed_before {
             self.lacks_iops.begin(now);
@@ -236,7 +219,7 @@ impl Headroom {
         if trial.follows_queue && is_new_load {
             self.limit_known_until = now + LIMIT_MEMORY;
         } else if trial.follows_queue {
-            self.slow_ceiling = appended.min(self.shown()) / TOLERANCE;
+            self.slow_ceiling = appended.min(self.shown(drive)) / TOLERANCE;
             self.slow_period.begin(now);
         }
         true

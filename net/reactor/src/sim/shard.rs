@@ -141,7 +141,7 @@ impl Shard {
                 None => Arc::default(),
             };
             if let Some(bytes_per_second) = host.assumed_bandwidth {
-                scheduler.lock().headroom.assume(bytes_per_second as f64);
+                scheduler.lock().estimate.assume(bytes_per_second as f64);
             }
             scheduler
         })

@@ -8,6 +8,7 @@ const STEP: Duration = Duration::from_millis(10);
 #[derive(Default)]
 struct Drive {
     headroom: Headroom,
+    estimate: Estimate,
     now: Instant,
     /// The most appends that it takes through the journal, and written once.
     capacities: [u64; 2],
@@ -40,7 +41,7 @@ impl Drive {
                 has_queued,
                 has_standing_queue,
             };
-            self.headroom.report(self.now, report);
+            self.headroom.report(&mut self.estimate, self.now, report);
             once_steps += u32::from(is_once);
             stalls += u32::from(!is_once && has_standing_queue);
         }
@@ -61,7 +62,7 @@ fn no_time_brings_a_load_back_that_the_journal_cannot_carry() {
 fn a_known_limit_makes_a_rising_load_leave_without_a_queue() {
     let (mut saturated, mut measured) = (Drive::with_bandwidth(1000), Drive::with_bandwidth(1000));
     saturated.load(2000, 5);
-    measured.headroom.assume(100e6);
+    measured.estimate.assume(100e6);
     for mut drive in [saturated, measured] {
         for _ in 0..10 {
             drive.load(200, 2);
@@ -100,7 +101,7 @@ fn appends_that_bypass_the_journal_by_their_size_do_not_count_as_carried() {
     for _ in 0..1000 {
         drive.now = drive.now + STEP;
         let large = Report { appended_bytes: 900_000, written_bytes: 900_000, ..Report::default() };
-        drive.headroom.report(drive.now, large);
+        drive.headroom.report(&mut drive.estimate, drive.now, large);
     }
     assert_eq!(drive.load(650, 100).1, 1);
 }
@@ -125,9 +126,9 @@ fn a_pause_during_the_trial_costs_only_the_shortest_hold() {
 fn only_a_saturated_device_shows_its_bandwidth_and_an_idle_one_is_not_saturated() {
     let mut drive = Drive::with_bandwidth(1000);
     drive.load(400, 5);
-    assert_eq!(drive.headroom.bandwidth(), None);
+    assert_eq!(drive.estimate.limit(), None);
     drive.load(2000, 5);
-    assert_eq!(drive.headroom.bandwidth(), Some(100e6));
+    assert_eq!(drive.estimate.limit(), Some(100e6));
     assert!(drive.headroom.is_saturated(drive.now));
     drive.load(0, 2);
     assert!(!drive.headroom.is_saturated(drive.now));

@@ -1,0 +1,135 @@
+//! What the shards have seen of one device: the time of a commit, the rate of appends and the
+//! bandwidth. Pacing, the background budget and the route all read this one estimate.
+
+use std::time::Duration;
+
+use crate::clock::Instant;
+
+/// A device that commits faster has no cache to flush, and a timer would cost more than it saves.
+pub(super) const FAST_SERVICE: Duration = Duration::from_micros(100);
+/// The first commit may have met a pause of the device.
+const FIRST_SERVICE_MAX: Duration = Duration::from_millis(1);
+/// So many commits in a row change the verdict on a device's speed.
+pub(crate) const EVIDENCE_MAX: u32 = 16;
+/// How often the rate of appends is updated.
+const APPEND_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Rates are in bytes a second.
+#[derive(Default)]
+pub(crate) struct Estimate {
+    service: Duration,
+    /// Rises with commits that show a slow device, and falls with others. `None` before the first.
+    slow_evidence: Option<u32>,
+    append_rate: u64,
+    /// The start of the current [`APPEND_INTERVAL`], and the bytes appended since.
+    appended: (Instant, u64),
+    bandwidth: f64,
+    /// `bandwidth` includes a measurement of the idle device.
+    is_measured: bool,
+    had_standing_queue: bool,
+}
+
+impl Estimate {
+    /// Returns the time of a small commit on the undisturbed device. Zero before the first one.
+    pub(crate) fn service(&self) -> Duration {
+        self.service
+    }
+
+    /// The steps make `service` settle at the 20th percentile, which no pause can move far.
+    pub(crate) fn small_commit_ended(&mut self, took: Duration) {
+        self.service = match self.service {
+            Duration::ZERO => took.min(FIRST_SERVICE_MAX),
+            service if took < service => service - service / 16,
+            service => service + service / 64,
+        };
+    }
+
+    pub(crate) fn is_fast(&self) -> bool {
+        !self.service.is_zero() && self.service < FAST_SERVICE
+            || self.slow_evidence.is_some_and(|evidence| evidence <= EVIDENCE_MAX / 2)
+    }
+
+    /// Judges the device by a small commit, during which its shard `computed` for so long. A busy
+    /// shard notices a completion only after its turn, so `service` may overstate the device's
+    /// time. Only a commit for which the shard has waited shows a slow device.
+    pub(crate) fn weigh(&mut self, took: Duration, computed: Duration) {
+        let evidence = self.slow_evidence.unwrap_or(EVIDENCE_MAX / 2);
+        if took < FAST_SERVICE {
+            self.slow_evidence = Some(evidence.saturating_sub(4));
+        } else if took.saturating_sub(computed) >= FAST_SERVICE {
+            self.slow_evidence = Some((evidence + 1).min(EVIDENCE_MAX));
+        } else if self.is_fast() {
+            // Otherwise the rare pauses of a fast device would add up while the shard stays busy.
+            self.slow_evidence = Some(evidence.saturating_sub(1));
+        }
+    }
+
+    pub(crate) fn append_rate(&self) -> u64 {
+        self.append_rate
+    }
+
+    /// Counts appended bytes. A call with 0 lets the rate fall.
+    pub(crate) fn appended(&mut self, now: Instant, bytes: u64) {
+        let (began, earlier_bytes) = self.appended;
+        if now - began >= APPEND_INTERVAL {
+            let rate = (earlier_bytes as f64 / (now - began).as_secs_f64()) as u64;
+            (self.append_rate, self.appended) = ((self.append_rate + rate) / 2, (now, 0));
+        }
+        self.appended.1 += bytes;
+    }
+
+    /// Returns the most that the device has written. It may be capable of more.
+    pub(crate) fn bandwidth(&self) -> f64 {
+        self.bandwidth
+    }
+
+    /// Returns the bandwidth, once that may be the device's limit.
+    pub(crate) fn limit(&self) -> Option<f64> {
+        (self.is_measured || self.had_standing_queue).then_some(self.bandwidth)
+    }
+
+    pub(crate) fn is_measured(&self) -> bool {
+        self.is_measured
+    }
+
+    /// Takes a measurement of the device's bandwidth.
+    pub(crate) fn assume(&mut self, bytes_per_second: f64) {
+        self.is_measured = true;
+        self.raise(bytes_per_second);
+    }
+
+    /// Takes a rate of writes that the device has shown, and may exceed.
+    pub(crate) fn raise(&mut self, bytes_per_second: f64) {
+        self.bandwidth = self.bandwidth.max(bytes_per_second);
+    }
+
+    pub(crate) fn queue_stood(&mut self) {
+        self.had_standing_queue = true;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_busy_shard_changes_no_verdict_on_its_device() {
+        let (us, mut drive) = (Duration::from_micros, Estimate::default());
+        drive.weigh(us(400), us(350));
+        assert!(!drive.is_fast(), "no commit has been fast");
+        for (device_us, is_fast) in [(400, false), (20, true), (150, false)] {
+            (0..EVIDENCE_MAX).for_each(|_| drive.weigh(us(device_us), us(5)));
+            for commit in 0..1000 {
+                assert_eq!(drive.is_fast(), is_fast, "{device_us} µs, commit {commit}");
+                drive.weigh(us(if commit % 10 == 0 { 5000 } else { 500 }), us(490));
+            }
+        }
+    }
+
+    #[test]
+    fn a_pause_of_the_device_hardly_changes_the_time_of_a_commit() {
+        let mut drive = Estimate { service: Duration::from_micros(640), ..Estimate::default() };
+        drive.small_commit_ended(Duration::from_secs(1));
+        assert_eq!(drive.service(), Duration::from_micros(650));
+    }
+}

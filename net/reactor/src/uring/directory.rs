@@ -23,18 +23,17 @@ const HERE: Fd = Fd(libc::AT_FDCWD);
 
 impl Shard {
     pub(crate) async fn create_dir_all(self: &Rc<Self>, path: &Path) -> io::Result<()> {
-        // Upwards to the first directory that can be made or is there, then down again.
-        let mut missing = vec![path];
-        while let Some(&path) = missing.last() {
-            match self.create_dir(path).await {
-                Ok(()) => missing.pop(),
-                Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
-                    missing.push(parent.ok_or(error)?);
-                    continue;
-                }
-                Err(error) => return Err(error),
-            };
+        // Upwards to the first directory that can be made or is there, then down again. Each is
+        // tried once more at most, because some parents exist and still take no child: one that
+        // was removed, or one in /proc.
+        let (mut missing, mut path) = (Vec::new(), path);
+        while let Err(error) = self.create_dir(path).await {
+            let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
+            let parent = parent.filter(|_| error.kind() == io::ErrorKind::NotFound);
+            missing.push(std::mem::replace(&mut path, parent.ok_or(error)?));
+        }
+        for path in missing.into_iter().rev() {
+            self.create_dir(path).await?;
         }
         Ok(())
     }

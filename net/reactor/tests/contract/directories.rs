@@ -2,9 +2,9 @@
 
 use std::io::{ErrorKind, Result};
 
-use ringlane_reactor::{DirEntry, OpenOptions};
+use ringlane_reactor::{DirEntry, Driver, OpenOptions};
 
-use crate::setting::{Setting, contract};
+use crate::setting::{Setting, contract, on_this_machine};
 
 contract!(on 1:
     directories_are_made_with_those_above_them,
@@ -134,5 +134,15 @@ async fn a_replaced_file_is_new_and_leaves_nothing_beside_it(setting: Setting) {
         setting.disk().replace(&setting.path("file"), content).await.expect("is replaced");
         assert_eq!(read(&setting, "file").await, content);
         assert_eq!(list(&setting, "").await, [("file".to_string(), false)]);
+    }
+}
+
+#[test]
+fn a_parent_that_exists_and_takes_no_child_is_an_error() {
+    for driver in [Driver::IoUring, Driver::Epoll] {
+        on_this_machine(driver, 1, async |setting: Setting| {
+            let created = setting.disk().create_dir_all("/proc/absent/below".as_ref()).await;
+            assert_eq!(kind(created), ErrorKind::NotFound);
+        });
     }
 }

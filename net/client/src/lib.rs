@@ -81,7 +81,7 @@ pub use metadata::{BrokerInfo, NodeId, PartitionInfo, TopicInfo};
 pub use offsets::{OffsetAt, Position};
 pub use producer::{
     Acknowledged, Acks, Delivery, FailedRecords, Ledger, Producer, ProducerConfig, ProducerRecord,
-    RetiredId, Throttles, murmur2,
+    RetiredId, SendCounts, Throttles, murmur2,
 };
 pub use race::{Either, race};
 pub use ringlane_transport::{Dialer, Properties, SecurityProtocol};

@@ -6,6 +6,7 @@
 //! but with idempotence neither twice nor after a later one.
 
 mod batch;
+mod compression;
 mod coordinator;
 mod ledger;
 mod murmur2;
@@ -66,7 +67,8 @@ pub struct ProducerConfig {
     pub idempotent: bool,
     /// How batches are compressed (`compression.type`).
     pub codec: Codec,
-    /// How long a batch waits for more records (`linger.ms`).
+    /// How long a batch waits for more records, unless a request goes to its leader sooner
+    /// (`linger.ms`).
     pub linger: Duration,
     /// A batch of this many bytes, before compression, waits no longer (`batch.size`).
     pub batch_bytes: usize,
@@ -127,6 +129,18 @@ impl ProducerRecord<'_> {
     }
 }
 
+/// What a producer has sent since it began, retries included.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub struct SendCounts {
+    /// Produce requests.
+    pub requests: u64,
+    /// The batches in them.
+    pub batches: u64,
+    /// The records in those.
+    pub records: u64,
+}
+
 /// The id of a producer that has ended, which one other producer may take over. Partitions remember
 /// each id for a day, so a program that starts many producers reuses them.
 #[derive(Debug)]
@@ -151,6 +165,18 @@ impl Producer {
         let shared = Rc::new(Shared::new(client.clone(), config));
         let sender = client.reactor().spawn(Queue::Client, sender::run(shared.clone()));
         Self { shared, _sender: sender }
+    }
+
+    /// Like [`Self::new`], for measuring what Java's producer would send. With compression,
+    /// `batch_bytes` bounds an estimate of the compressed batch. Without idempotence, a partition
+    /// still has several batches in flight, so a retry can reorder its records.
+    ///
+    /// # Panics
+    /// As [`Self::new`].
+    pub fn like_java(client: &Client, config: ProducerConfig) -> Self {
+        let producer = Self::new(client, config);
+        producer.shared.state.borrow_mut().is_like_java = true;
+        producer
     }
 
     /// Like [`Self::new`], for unrelated senders: a record that a broker rejects as invalid
@@ -280,11 +306,11 @@ impl Producer {
 
     /// The client may have learned that the topic has other partitions now.
     async fn learn(&self, topic: &str) -> Result<(), Error> {
-        let Shared { client, state, .. } = &*self.shared;
+        let Shared { client, state, config, .. } = &*self.shared;
         let is_known = state.borrow().knows(topic, client.metadata_version());
         if !is_known || client.is_stale(topic) {
             let known = client.topic(topic).await?;
-            state.borrow_mut().learn(&known, client.metadata_version());
+            state.borrow_mut().learn(&known, client.metadata_version(), config.codec);
         }
         Ok(())
     }
@@ -335,6 +361,11 @@ impl Producer {
     /// Why the first batch was given up since the last flush, if one was.
     pub fn failed(&self) -> Option<Error> {
         self.shared.state.borrow().first_error.clone()
+    }
+
+    /// The requests, batches and records that it has sent.
+    pub fn sent(&self) -> SendCounts {
+        self.shared.state.borrow().sent
     }
 
     /// Bytes of records that are not acknowledged yet.

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ringlane_batch::{
-    BatchBuilder, BatchFields, BatchView, Codec, Header, ProducerEpoch, ProducerId, Record,
-    Sequence, stamp_producer,
+    BatchBuilder, BatchFields, BatchHeader, BatchView, Codec, Header, ProducerEpoch, ProducerId,
+    Record, Sequence, stamp_producer,
 };
 use ringlane_reactor::{Instant, Notified, Notify};
 
@@ -124,7 +124,12 @@ pub(super) struct Batch {
     /// An attempt with its stamp may have been appended, or may still be: a broker also serves
     /// requests whose connection is closed.
     pub(super) is_in_doubt: bool,
+    /// What a byte of its records counts against the size of a batch: 1, or an estimate of what
+    /// compression leaves of it.
+    pub(super) weight: f32,
     content: Content,
+    /// It takes no more records, although it is not sealed yet.
+    is_closed: bool,
     codec: Codec,
     /// Part of a transaction.
     is_transactional: bool,
@@ -154,12 +159,39 @@ impl Batch {
             stamp: None,
             last_error: None,
             is_in_doubt: false,
+            weight: 1.0,
+            is_closed: false,
             codec,
             is_transactional,
             record_count: 0,
             len_bytes: builder.len_bytes(),
             content: Content::Open(builder),
             outcome: Rc::new(Outcome::new(partition)),
+        }
+    }
+
+    /// Whether a record that takes `record_bytes` fits. The first one always does.
+    pub(super) fn has_room_for(&self, record_bytes: usize, bytes_max: usize) -> bool {
+        self.record_count == 0
+            || !self.is_full(bytes_max) && self.estimated_bytes() + record_bytes <= bytes_max
+    }
+
+    /// Whether it has no reason to linger.
+    pub(super) fn is_full(&self, bytes_max: usize) -> bool {
+        self.is_closed || self.estimated_bytes() >= bytes_max
+    }
+
+    pub(super) fn close(&mut self) {
+        self.is_closed = true;
+    }
+
+    /// The bytes that it is expected to have on the wire.
+    pub(super) fn estimated_bytes(&self) -> usize {
+        match self.weight {
+            1.0 => self.len_bytes,
+            weight => {
+                BatchHeader::LEN + ((self.len_bytes - BatchHeader::LEN) as f32 * weight) as usize
+            }
         }
     }
 
@@ -170,11 +202,12 @@ impl Batch {
         timestamp: ringlane_batch::TimestampMs,
         bytes_max: usize,
     ) -> Option<Delivery> {
-        let Content::Open(builder) = &mut self.content else { return None };
+        let Content::Open(builder) = &self.content else { return None };
         let len = builder.len_with(record.key, record.value, record.headers);
-        if self.record_count > 0 && len > bytes_max {
+        if !self.has_room_for(len - self.len_bytes, bytes_max) {
             return None;
         }
+        let Content::Open(builder) = &mut self.content else { return None };
         builder.append(timestamp, record.key, record.value, record.headers);
         let index = self.record_count;
         self.record_count += 1;
@@ -186,6 +219,7 @@ impl Batch {
     pub(super) fn fill(&mut self, bytes: Bytes) -> Delivery {
         assert_eq!(self.record_count, 0, "only a new batch is filled");
         (self.record_count, self.len_bytes) = (1, bytes.len());
+        (self.weight, self.is_closed) = (1.0, true);
         self.content = Content::Sealed(bytes, None);
         Delivery { outcome: self.outcome.clone(), index: 0, notified: None }
     }
@@ -209,7 +243,7 @@ impl Batch {
             Content::Sealed(bytes, sealed_as) if sealed_as == stamp => bytes,
             Content::Sealed(bytes, _) => restamp(&bytes, &fields),
         };
-        self.content = Content::Sealed(bytes.clone(), stamp);
+        (self.content, self.is_closed) = (Content::Sealed(bytes.clone(), stamp), true);
         bytes
     }
 
@@ -246,6 +280,8 @@ impl Batch {
                 stamp: self.stamp.map(moved),
                 last_error: self.last_error.clone(),
                 is_in_doubt: self.is_in_doubt,
+                weight: self.weight,
+                is_closed: true,
                 len_bytes: builder.len_bytes(),
                 content: Content::Open(builder),
                 codec: self.codec,

@@ -1,5 +1,6 @@
-//! Which partition a record goes to: by its key as Java's client does, else the same one until a batch's worth of bytes went
-//! there, so that few partitions fill batches instead of many starting them (KIP-480, KIP-794).
+//! Which partition a record goes to, as in Java's producer: by its key, or else to one partition
+//! until that has had a batch's worth of bytes, so that few partitions fill batches instead of many
+//! starting them (KIP-480, KIP-794).
 
 use super::murmur2::murmur2;
 
@@ -23,30 +24,39 @@ pub(super) struct Sticky {
 }
 
 impl Sticky {
-    /// The partition for a record of `bytes`, among `candidates` (the ones with a leader, in order; all when there are
-    /// none). A new one is drawn by `random` once `batch_bytes` went to the old one.
-    pub(super) fn next(
-        &mut self,
-        candidates: &[usize],
-        bytes: usize,
-        batch_bytes: usize,
-        random: impl FnOnce() -> u64,
-    ) -> usize {
-        assert!(!candidates.is_empty(), "a topic has a partition");
-        let stays = self.current.filter(|current| {
-            self.bytes < batch_bytes && candidates.binary_search(current).is_ok()
-        });
-        let partition = stays.unwrap_or_else(|| {
-            self.bytes = 0;
-            candidates[random() as usize % candidates.len()]
-        });
-        self.current = Some(partition);
-        self.bytes += bytes;
-        partition
+    /// The partition that records without a key have gone to last.
+    pub(super) fn current(&self) -> Option<usize> {
+        self.current
     }
 
-    /// Like [`Self::next`], but the following partition of `count` that `is_led` takes over after
-    /// [`TURN_BYTES`]. Only the first one is drawn.
+    /// Whether the next record goes to another partition. A batch that has room is filled first,
+    /// because it would otherwise leave as a fragment, but only up to twice `batch_bytes`.
+    pub(super) fn is_over(&self, batch_bytes: usize, opens_batch: bool) -> bool {
+        self.bytes >= batch_bytes && opens_batch || self.bytes >= batch_bytes.saturating_mul(2)
+    }
+
+    /// Draws the next partition from `candidates`, each with the number of its waiting batches. A
+    /// shorter queue has a better chance, so that a slow broker gets fewer records (KIP-794).
+    pub(super) fn draw(&mut self, candidates: &[(usize, usize)], random: u64) -> usize {
+        let longest = candidates.iter().map(|(_, waiting)| *waiting).max();
+        let longest = longest.expect("a topic has a partition");
+        let sums = candidates.iter().scan(0, |sum, &(partition, waiting)| {
+            *sum += longest + 1 - waiting;
+            Some((partition, *sum))
+        });
+        let drawn = random as usize % sums.clone().last().map_or(1, |(_, sum)| sum);
+        *self = Self::default();
+        self.current = sums.into_iter().find(|(_, sum)| drawn < *sum).map(|(found, _)| found);
+        self.current.expect("the last sum is above every draw")
+    }
+
+    /// Counts the bytes that a record adds to the current partition's batch.
+    pub(super) fn add(&mut self, bytes: usize) {
+        self.bytes += bytes;
+    }
+
+    /// The partition for a record of `bytes`. The following partition of `count` that `is_led`
+    /// takes over after [`TURN_BYTES`]. Only the first one is drawn.
     pub(super) fn next_in_turn(
         &mut self,
         count: usize,
@@ -93,13 +103,16 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_is_kept_until_it_had_a_batch() {
-        let mut sticky = Sticky::default();
-        let mut next = |candidates: &[usize], random| sticky.next(candidates, 40, 100, || random);
-        assert_eq!(next(&[0, 1, 2], 1), 1);
-        assert_eq!(next(&[0, 1, 2], 2), 1);
-        assert_eq!(next(&[0, 1, 2], 2), 1);
-        assert_eq!(next(&[0, 1, 2], 2), 2, "120 bytes went to the partition before");
-        assert_eq!(next(&[0, 1], 0), 0, "2 lost its leader");
+    fn a_partition_is_kept_until_it_had_a_batch_and_its_last_one_is_closed() {
+        let is_over =
+            |bytes, opens_batch| Sticky { current: None, bytes }.is_over(100, opens_batch);
+        assert_eq!([99, 100].map(|bytes| is_over(bytes, true)), [false, true]);
+        assert_eq!([199, 200].map(|bytes| is_over(bytes, false)), [false, true]);
+    }
+
+    #[test]
+    fn a_partition_with_a_shorter_queue_is_drawn_more_often() {
+        let draw = |random| Sticky::default().draw(&[(0, 2), (3, 0), (5, 1)], random);
+        assert_eq!([0, 1, 2, 3, 4, 5, 6].map(draw), [0, 3, 3, 3, 5, 5, 0]);
     }
 }

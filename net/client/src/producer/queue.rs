@@ -68,6 +68,8 @@ pub(super) struct PartitionQueue {
 pub(super) enum Readiness {
     /// Now.
     Ready,
+    /// It waits for more records until then, but joins any request to its leader.
+    Lingers(Instant),
     /// Not before this, if nothing happens.
     NotBefore(Instant),
     /// Not before an answer comes (or a record).
@@ -77,12 +79,15 @@ pub(super) enum Readiness {
 }
 
 /// When a batch goes.
+#[derive(Clone, Copy)]
 pub(super) struct Pace {
     pub(super) linger: Duration,
     pub(super) batch_bytes: usize,
     pub(super) in_flight_max: usize,
     pub(super) idempotent: bool,
-    /// Someone waits for everything to be acknowledged.
+    /// Several batches are in flight without idempotence, although a retry then reorders them.
+    pub(super) may_reorder: bool,
+    /// No batch lingers.
     pub(super) flushing: bool,
 }
 
@@ -147,7 +152,7 @@ impl PartitionQueue {
     }
 
     pub(super) fn readiness(&self, pace: &Pace, now: Instant) -> Readiness {
-        let limit = if self.is_identity_known { pace.in_flight_max } else { 1 };
+        let limit = if self.is_identity_known || pace.may_reorder { pace.in_flight_max } else { 1 };
         let Some(first) = self.waiting.front() else { return Readiness::Blocked };
         // Later batches may be acknowledged before the oldest, whose retry must still be
         // recognized.
@@ -162,10 +167,10 @@ impl PartitionQueue {
         if now < self.retry_at {
             return Readiness::NotBefore(self.retry_at);
         }
-        let is_full = self.waiting.len() > 1 || first.len_bytes() >= pace.batch_bytes;
+        let is_full = self.waiting.len() > 1 || first.is_full(pace.batch_bytes);
         let lingers_until = first.created + pace.linger;
         if !is_full && !pace.flushing && self.retries == 0 && now < lingers_until {
-            return Readiness::NotBefore(lingers_until);
+            return Readiness::Lingers(lingers_until);
         }
         if !pace.idempotent || first.stamp.is_some() {
             return Readiness::Ready;
@@ -220,9 +225,14 @@ impl PartitionQueue {
         batch
     }
 
-    /// How many bytes the first batch has.
+    /// How many bytes the first batch is expected to have on the wire.
     pub(super) fn first_len_bytes(&self) -> usize {
-        self.waiting.front().map_or(0, Batch::len_bytes)
+        self.waiting.front().map_or(0, Batch::estimated_bytes)
+    }
+
+    /// How many batches wait to be sent.
+    pub(super) fn waiting_count(&self) -> usize {
+        self.waiting.len()
     }
 
     /// The answer for a batch that was taken. `pause` gives the time before the retry with the number it is given.

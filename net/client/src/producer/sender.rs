@@ -1,5 +1,6 @@
-//! The task that sends: looks which partitions may go, groups them by leader, and hands each leader one request after the
-//! other, up to the bound in flight. What takes time (connecting, leaders, the identity) happens in tasks beside it.
+//! The task that sends. As in Java's producer, a broker gets a request once one of its batches is
+//! full or has lingered, and the first batch of each of its partitions goes along. What takes time
+//! (connecting, leaders, the identity) happens in tasks beside it.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -140,6 +141,7 @@ pub(super) async fn run(shared: Rc<Shared>) {
 /// What the sender does in one look.
 #[derive(Default)]
 struct Plan {
+    /// The brokers that get a request, each with the queues whose first batch may join it.
     ready: BTreeMap<NodeId, Vec<QueueIndex>>,
     /// Some partition needs an identity other than this one.
     needs_identity: Option<Option<Identity>>,
@@ -163,12 +165,13 @@ fn plan(shared: &Shared, now: Instant) -> Plan {
         batch_bytes: shared.config.batch_bytes,
         in_flight_max: shared.config.in_flight_max,
         idempotent: shared.config.idempotent,
+        may_reorder: state.is_like_java && !shared.config.idempotent,
         flushing: state.flushes > 0 || state.buffered_bytes() >= shared.config.buffer_bytes_max,
     };
-    let batch_count = state.batch_count;
+    let (batch_count, mut lingering) = (state.batch_count, Vec::new());
     for index in state.active.clone() {
         state.expire(&shared.config, index, now);
-        let queue = &mut state.queues[index];
+        let queue = &state.queues[index];
         let Some(oldest) = queue.oldest() else {
             if queue.is_empty() {
                 state.active.remove(&index);
@@ -176,38 +179,67 @@ fn plan(shared: &Shared, now: Instant) -> Plan {
             continue;
         };
         plan.look_at(oldest + shared.config.delivery_timeout);
-        let mut readiness = queue.readiness(&pace, now);
-        if let Readiness::NeedsIdentity(old) = readiness {
-            // Another producer id would not fence what a broker still holds of the old one.
-            let bumped = old.and_then(Identity::bumped).filter(|_| state.transaction.is_none());
-            let is_fresh = |identity: &Identity| old.is_none_or(|old| old.id != identity.id);
-            match bumped.or(state.identity.filter(is_fresh)) {
-                Some(identity) => {
-                    queue.identify(identity);
-                    readiness = Readiness::Ready;
+        match queue.readiness(&pace, now) {
+            Readiness::NotBefore(when) => plan.look_at(when),
+            Readiness::Lingers(until) => {
+                plan.look_at(until);
+                lingering.push(index);
+            }
+            readiness => {
+                if let Some(leader) = admit(shared, state, &mut plan, index, readiness) {
+                    plan.ready.entry(leader).or_default().push(index);
                 }
-                None => plan.needs_identity = Some(old),
             }
         }
-        let is_admitted = |own: &mut Option<Transaction>| {
-            own.as_mut().is_none_or(|transaction| transaction.admits(index))
-        };
-        match readiness {
-            Readiness::NotBefore(when) => plan.look_at(when),
-            Readiness::Ready if !is_admitted(&mut state.transaction) => {}
-            Readiness::Ready => match shared.client.known_leader(&queue.topic, queue.index) {
-                Some(leader) => plan.ready.entry(leader).or_default().push(index),
-                None => drop(state.stale.insert(queue.topic.clone())),
-            },
-            Readiness::Blocked | Readiness::NeedsIdentity(_) => {}
+    }
+    if !plan.ready.is_empty() {
+        for index in lingering {
+            let readiness = state.queues[index].readiness(&Pace { flushing: true, ..pace }, now);
+            let leader = admit(shared, state, &mut plan, index, readiness);
+            if let Some(ready) = leader.and_then(|leader| plan.ready.get_mut(&leader)) {
+                ready.push(index);
+            }
         }
     }
     plan.expired = state.batch_count < batch_count;
     plan
 }
 
-/// Sends to `node` as much of `ready` as may be in flight, each request with at most one batch of a partition.
-/// Returns the end of the throttle time, if that keeps it from sending.
+/// Returns the leader of a queue whose first batch can go now. Otherwise notes what it lacks.
+fn admit(
+    shared: &Shared,
+    state: &mut State,
+    plan: &mut Plan,
+    index: QueueIndex,
+    readiness: Readiness,
+) -> Option<NodeId> {
+    let queue = &mut state.queues[index];
+    match readiness {
+        Readiness::Ready => {}
+        Readiness::NeedsIdentity(old) => {
+            // Another producer id would not fence what a broker still holds of the old one.
+            let bumped = old.and_then(Identity::bumped).filter(|_| state.transaction.is_none());
+            let is_fresh = |identity: &Identity| old.is_none_or(|old| old.id != identity.id);
+            let Some(identity) = bumped.or(state.identity.filter(is_fresh)) else {
+                plan.needs_identity = Some(old);
+                return None;
+            };
+            queue.identify(identity);
+        }
+        Readiness::Lingers(_) | Readiness::NotBefore(_) | Readiness::Blocked => return None,
+    }
+    if !state.transaction.as_mut().is_none_or(|transaction| transaction.admits(index)) {
+        return None;
+    }
+    let leader = shared.client.known_leader(&queue.topic, queue.index);
+    if leader.is_none() {
+        state.stale.insert(queue.topic.clone());
+    }
+    leader
+}
+
+/// Sends one request to `node`, if another may be in flight, with the first batches of as many of
+/// `ready` as fit. Returns the end of the throttle time, if that keeps it from sending.
 fn send_to(shared: &Rc<Shared>, node: NodeId, mut ready: Vec<QueueIndex>) -> Option<Instant> {
     let Some(connection) = shared.client.existing_connection(node) else {
         connect(shared, node, &ready);
@@ -221,36 +253,31 @@ fn send_to(shared: &Rc<Shared>, node: NodeId, mut ready: Vec<QueueIndex>) -> Opt
         Some(_) => 1,
         None => shared.config.in_flight_max,
     };
-    // When not all fit into the requests in flight, the last partitions must not always wait.
-    let first = shared.state.borrow_mut().nodes.entry(node).or_default().next_queue;
-    let skipped = ready.partition_point(|index| *index < first);
-    ready.rotate_left(skipped);
-    let mut ready = ready.into_iter().peekable();
-    while ready.peek().is_some() {
-        let mut load: Load = Vec::new();
-        {
-            let mut guard = shared.state.borrow_mut();
-            let state = &mut *guard;
-            let to_node = state.nodes.entry(node).or_default();
-            if to_node.in_flight >= in_flight_max {
-                return None;
-            }
-            to_node.in_flight += 1;
-            let mut bytes = 0;
-            while let Some(&index) = ready.peek() {
-                let queue = &mut state.queues[index];
-                bytes += queue.first_len_bytes();
-                if !load.is_empty() && bytes > shared.config.request_bytes_max {
-                    break;
-                }
-                load.push((index, queue.take(shared.config.idempotent)));
-                to_node.next_queue = index + 1;
-                ready.next();
-            }
-        }
-        request::send(shared, node, &connection, load);
+    let mut state = shared.state.borrow_mut();
+    let to_node = state.nodes.entry(node).or_default();
+    if to_node.in_flight >= in_flight_max {
+        return None;
     }
-    // More of the same partitions may go at once, in requests of their own.
+    to_node.in_flight += 1;
+    // When not all fit into a request, the last partitions must not always wait.
+    let first = to_node.next_queue;
+    ready.sort_unstable_by_key(|index| (*index < first, *index));
+    let (mut load, mut bytes): (Load, usize) = (Vec::new(), 0);
+    for index in ready {
+        let is_over =
+            bytes + state.queues[index].first_len_bytes() > shared.config.request_bytes_max;
+        if is_over && !load.is_empty() {
+            state.nodes.entry(node).or_default().next_queue = index;
+            break;
+        }
+        let (batch, sent_bytes) = state.take(index, shared.config.idempotent);
+        load.push((index, batch));
+        bytes += sent_bytes;
+    }
+    state.sent.requests += 1;
+    drop(state);
+    request::send(shared, node, &connection, load);
+    // More batches may be ready for a further request.
     shared.wake.notify_all();
     None
 }

@@ -3,22 +3,27 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use ringlane_batch::{Codec, TimestampMs};
+use ringlane_batch::{BatchHeader, Codec, TimestampMs};
 use ringlane_reactor::Instant;
 use ringlane_wire::ErrorCode;
 
 use super::batch::{Batch, Delivery, Identity};
+use super::compression::CompressionRatio;
 use super::partitioner::{self, Sticky};
 use super::queue::{Answered, PartitionQueue};
 use super::sender::Shared;
 use super::transaction::Transaction;
 use super::transactional::batch_failed;
-use super::{ProducerConfig, ProducerRecord};
+use super::{ProducerConfig, ProducerRecord, SendCounts};
 use crate::backoff::pause;
 use crate::client::Client;
 use crate::error::{Error, Refusal};
 use crate::metadata::{NodeId, TopicInfo};
 use crate::offsets::no_such_partition;
+
+/// What a record without a key or headers takes in a batch besides its value: usually, and at most.
+const RECORD_OVERHEAD_BYTES: usize = 9;
+const RECORD_OVERHEAD_BYTES_MAX: usize = 28;
 
 /// A partition's place in [`State::queues`].
 pub(super) type QueueIndex = usize;
@@ -50,6 +55,9 @@ pub(super) struct State {
     pub(super) isolates_invalid_records: bool,
     /// Whether records without a key go round the partitions, whatever the size of a batch.
     pub(super) takes_turns: bool,
+    /// See [`super::Producer::like_java`].
+    pub(super) is_like_java: bool,
+    pub(super) sent: SendCounts,
 }
 
 #[derive(Default)]
@@ -60,6 +68,14 @@ struct TopicQueues {
     /// Of the client's metadata, when it was learned.
     metadata_version: u64,
     sticky: Sticky,
+    /// `None` if batches are sized by their uncompressed bytes.
+    compression: Option<CompressionRatio>,
+}
+
+impl TopicQueues {
+    fn weight(&self) -> f32 {
+        self.compression.map_or(1.0, CompressionRatio::weight)
+    }
 }
 
 /// What is under way to a broker.
@@ -79,8 +95,11 @@ impl State {
     }
 
     /// Has a queue for each partition of a topic. A topic that was created anew with fewer keeps those it had.
-    pub(super) fn learn(&mut self, topic: &TopicInfo, metadata_version: u64) {
+    pub(super) fn learn(&mut self, topic: &TopicInfo, metadata_version: u64, codec: Codec) {
         let known = self.topics.entry(topic.name.clone()).or_default();
+        if self.is_like_java && codec != Codec::None {
+            known.compression.get_or_insert_default();
+        }
         known.partition_count = topic.partitions.len();
         known.metadata_version = metadata_version;
         for index in known.first_queue.len()..topic.partitions.len() {
@@ -126,14 +145,45 @@ impl State {
                 .and_then(|it| it.partitions.get(index))
                 .is_some_and(|it| it.leader.is_some())
         };
-        let sticky = &mut self.topics.get_mut(topic).expect("the topic was learned").sticky;
+        let known = self.topics.get_mut(topic).expect("the topic was learned");
         let random = || shared.client.reactor().random_u64();
         if self.takes_turns {
-            return sticky.next_in_turn(count, is_led, bytes, random);
+            return known.sticky.next_in_turn(count, is_led, bytes, random);
         }
-        let led = Vec::from_iter((0..count).filter(|index| is_led(*index)));
-        let candidates = if led.is_empty() { (0..count).collect() } else { led };
-        sticky.next(&candidates, bytes, shared.config.batch_bytes, random)
+        let (batch_bytes, queues) = (shared.config.batch_bytes, &mut self.queues);
+        let kept = known.sticky.current().filter(|&index| index < count && is_led(index));
+        let kept =
+            kept.map(|at| (at, opens_batch(shared, &mut queues[known.first_queue[at]], bytes)));
+        let kept = kept.filter(|&(_, opens_batch)| !known.sticky.is_over(batch_bytes, opens_batch));
+        let (partition, opens_batch) = kept.unwrap_or_else(|| {
+            let has_leaders = (0..count).any(is_led);
+            let led = (0..count).filter(|&index| is_led(index) || !has_leaders);
+            let waiting = |index: usize| (index, queues[known.first_queue[index]].waiting_count());
+            let drawn = known.sticky.draw(&Vec::from_iter(led.map(waiting)), random());
+            (drawn, opens_batch(shared, &mut queues[known.first_queue[drawn]], bytes))
+        });
+        let record_bytes = ((bytes + RECORD_OVERHEAD_BYTES) as f32 * known.weight()) as usize;
+        known.sticky.add(record_bytes + if opens_batch { BatchHeader::LEN } else { 0 });
+        partition
+    }
+
+    /// Takes the first batch of a queue that is ready, and returns it with its bytes on the wire.
+    pub(super) fn take(&mut self, index: QueueIndex, idempotent: bool) -> (Batch, usize) {
+        let queue = &mut self.queues[index];
+        let mut batch = queue.take(idempotent);
+        let sent_bytes = batch.seal().len();
+        if self.is_like_java
+            && batch.last_error.is_none()
+            && let Some(known) = self.topics.get_mut(&queue.topic)
+            && let Some(estimate) = &mut known.compression
+        {
+            let [compressed, plain] =
+                [sent_bytes, batch.len_bytes()].map(|bytes| (bytes - BatchHeader::LEN) as f32);
+            estimate.observe(compressed / plain);
+        }
+        self.sent.batches += 1;
+        self.sent.records += u64::from(batch.record_count().unsigned_abs());
+        (batch, sent_bytes)
     }
 
     /// Puts a record into the last batch of a partition, or a new one. Also whether the sender has to look: there is a new
@@ -154,7 +204,7 @@ impl State {
             let before = last.len_bytes();
             if let Some(delivery) = last.append(record, timestamp, batch_bytes) {
                 self.buffered_bytes += last.len_bytes() - before;
-                return (delivery, last.len_bytes() >= batch_bytes);
+                return (delivery, last.is_full(batch_bytes));
             }
         }
         let fill = |batch: &mut Batch| {
@@ -172,9 +222,11 @@ impl State {
         fill: impl FnOnce(&mut Batch) -> Delivery,
     ) -> Delivery {
         let (form, now) = ((codec, self.transaction.is_some()), shared.client.reactor().now());
-        let index = self.topics[topic].first_queue[partition];
+        let known = &self.topics[topic];
+        let index = known.first_queue[partition];
         let queue = &mut self.queues[index];
         let batch = queue.push(|number| Batch::new(number, partition as i32, form, now));
+        batch.weight = known.weight();
         let delivery = fill(batch);
         self.buffered_bytes += batch.len_bytes();
         self.batch_count += 1;
@@ -203,6 +255,10 @@ impl State {
             Answered::GivenUp(batch, error) => self.end(batch, Err(error)),
             Answered::Again => {}
             Answered::Split { before, after } => {
+                let known = self.topics.get_mut(&self.queues[index].topic);
+                if let Some(estimate) = known.and_then(|known| known.compression.as_mut()) {
+                    *estimate = CompressionRatio::default();
+                }
                 self.batch_count += 1;
                 self.buffered_bytes = self.buffered_bytes - before + after;
             }
@@ -340,4 +396,17 @@ impl State {
     pub(super) fn buffered_bytes(&self) -> usize {
         self.buffered_bytes
     }
+}
+
+/// Returns whether a value of `bytes` would begin a new batch in `queue`. A last batch without room
+/// for it is closed, so that it does not linger if the record goes to another partition.
+fn opens_batch(shared: &Shared, queue: &mut PartitionQueue, bytes: usize) -> bool {
+    let batch_bytes = queue.batch_bytes(shared.config.batch_bytes);
+    let Some(last) = queue.last() else { return true };
+    let has_room = last.has_room_for(bytes + RECORD_OVERHEAD_BYTES_MAX, batch_bytes);
+    if !has_room && !last.is_full(batch_bytes) {
+        last.close();
+        shared.wake.notify_all();
+    }
+    !has_room
 }

@@ -44,6 +44,10 @@ pub struct Extras {
     /// until the page cache of a broker on this host is steady [default: off; compare: 45s]
     #[arg(long, value_name = "TIME")]
     pub sustain: Option<Span>,
+    /// With --rate max and one producer, send a record only when the last one is acknowledged, like
+    /// an application that waits for each send [default: false]
+    #[arg(long, value_name = "BOOL")]
+    pub one_at_a_time: Option<bool>,
 }
 
 /// Which replicas of a Ringlane topic must have a record before `acks=all` is acknowledged.
@@ -76,7 +80,12 @@ impl Extras {
             payload_pool: self.payload_pool.or(others.payload_pool),
             sticky: self.sticky.or(others.sticky),
             sustain: self.sustain.or(others.sustain),
+            one_at_a_time: self.one_at_a_time.or(others.one_at_a_time),
         }
+    }
+
+    pub(crate) fn is_one_at_a_time(&self) -> bool {
+        self.one_at_a_time == Some(true)
     }
 
     /// Checks the values against each other and against `scenario`.
@@ -94,6 +103,13 @@ impl Extras {
             return Err(
                 "sustain needs --rate max, and cannot be combined with --backlog or --history"
                     .into(),
+            );
+        }
+        let is_alone = scenario.producers * self.client_sets(scenario) == 1;
+        let can_wait = is_alone && !scenario.is_open_loop() && !scenario.has_transactions();
+        if self.is_one_at_a_time() && !can_wait {
+            return Err(
+                "one-at-a-time needs --rate max and --producers 1, without transactions".into()
             );
         }
         if self.per_topic == Some(true) && clients > CLIENTS_MAX {

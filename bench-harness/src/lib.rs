@@ -9,6 +9,7 @@ mod agents;
 mod brokers;
 pub mod cli;
 pub mod compare;
+mod conditions;
 mod cores;
 pub mod extras;
 mod floor;

@@ -153,6 +153,14 @@ fn result_csv(result: &RunResult) -> String {
     for (name, value, unit) in used {
         line(name, optional(value), unit);
     }
+    let packing = result.packing();
+    line("request rate", optional(packing.map(|it| it.per_s)), "requests/s");
+    line("batch", optional(packing.map(|it| it.records_per_batch)), "records");
+    line(
+        "conditions",
+        quoted(&result.conditions().map(|it| it.sentence()).unwrap_or_default()),
+        "",
+    );
     lines.join("\n") + "\n"
 }
 

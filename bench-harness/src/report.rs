@@ -37,10 +37,14 @@ pub fn report(result: &RunResult, produce: &Latencies, colors: Colors) -> String
     };
     let (records, rates) = (&result.records, &result.rates);
     let asked = rates.asked_per_s.map_or_else(
-        || "flat out (closed loop)".to_owned(),
+        || match result.measures_queueing() {
+            true => "flat out (closed loop)".to_owned(),
+            false => "one record at a time".to_owned(),
+        },
         |rate| format!("{} records/s asked", thousands(rate)),
     );
     line(&format!("{}, durability {}, {asked}", result.target, result.effective_durability()));
+    result.conditions().iter().for_each(|it| line(&format!("  {}", it.sentence())));
     line(&format!(
         "  {} sent, {} acknowledged ({}/s), {} consumed, {} {}, {} duplicated, {} reordered, {} corrupted",
         thousands(records.sent as f64),
@@ -53,6 +57,7 @@ pub fn report(result: &RunResult, produce: &Latencies, colors: Colors) -> String
         records.reordered,
         records.corrupted,
     ));
+    result.packing().iter().for_each(|it| line(&format!("  {}", it.sentence())));
     line("");
     line(&table(result));
     if let Some(transactions) = &result.transactions {

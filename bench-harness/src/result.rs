@@ -1,5 +1,6 @@
 //! The result of one side of a measurement, as `result.json` holds it. Scripts rely on its names; what is added keeps them.
 
+mod annex;
 mod claims;
 mod parts;
 
@@ -7,6 +8,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::conditions::Conditions;
 use crate::generator::{Job, Measured};
 use crate::host::HostFacts;
 use crate::machine::Pauses;
@@ -16,6 +18,7 @@ use crate::validity::{
     acknowledged_in_window, blames_a_disturbance, blames_the_duration, blames_the_generator, judge,
 };
 
+pub(crate) use annex::Packing;
 pub use parts::{
     Drained, OfLeader, OfPartition, PartLatencies, Transactions, by_leader, by_partition,
 };
@@ -43,7 +46,8 @@ pub struct RunResult {
     pub started_ms: i64,
     /// How long was measured, in seconds.
     pub seconds: f64,
-    /// The scenario's settings.
+    /// The scenario's settings. Its keys `conditions` and `requests` stand beside it in the file.
+    #[serde(flatten, with = "annex")]
     pub scenario: serde_json::Value,
     /// Rates that were reached.
     pub rates: Rates,
@@ -211,10 +215,48 @@ impl RunResult {
         }
     }
 
+    /// `None` in a result of release 0.8.0 or earlier.
+    pub(crate) fn conditions(&self) -> Option<Conditions> {
+        annex::conditions(&self.scenario)
+    }
+
+    pub(crate) fn packing(&self) -> Option<Packing> {
+        annex::packing(&self.scenario)
+    }
+
+    /// Replaces it by that of several rounds together.
+    pub(crate) fn set_packing(&mut self, all_rounds: &Measured) {
+        annex::set_packing(&mut self.scenario, packing(all_rounds));
+    }
+
+    /// The scenario's settings and then the conditions, each with its name, as text. The
+    /// durability has a field of its own.
+    pub(crate) fn settings(&self) -> Vec<(String, String)> {
+        let text =
+            |it: &serde_json::Value| it.as_str().map_or_else(|| it.to_string(), str::to_owned);
+        let conditions = self.conditions().map(|it| it.named()).into_iter().flatten();
+        let conditions = Vec::from_iter(conditions.map(|(name, value)| (name.to_owned(), value)));
+        let is_own = |name: &str| {
+            annex::is_setting(name)
+                && name != "durability"
+                && conditions.iter().all(|it| it.0 != name)
+        };
+        let settings = self.scenario.as_object().into_iter().flatten().filter(|it| is_own(it.0));
+        let settings = settings.map(|(name, value)| (name.clone(), text(value)));
+        settings.chain(conditions.iter().cloned()).collect()
+    }
+
+    /// Whether its latencies are those of a closed loop's queue.
+    pub(crate) fn measures_queueing(&self) -> bool {
+        self.rates.asked_per_s.is_none() && self.scenario["one-at-a-time"] != true
+    }
+
     /// The result of `job`, judged.
     pub fn new(target: &str, job: &Job, measured: &Measured, host: HostFacts) -> Self {
         let judgement = judge(&job.scenario, measured);
-        let scenario = serde_json::to_value(&job.scenario).expect("settings are plain values");
+        let mut scenario = serde_json::to_value(&job.scenario).expect("settings are plain values");
+        annex::set_conditions(&mut scenario, measured.breakdown.conditions.as_ref());
+        annex::set_packing(&mut scenario, packing(measured));
         let durability = measured.durability;
         Self {
             target: target.to_owned(),
@@ -252,6 +294,10 @@ impl RunResult {
             end_to_end_curve: curve(&measured.total.end_to_end),
         }
     }
+}
+
+fn packing(measured: &Measured) -> Option<Packing> {
+    Packing::of(measured.breakdown.requests?, measured.window.as_secs_f64())
 }
 
 fn rates(job: &Job, measured: &Measured) -> Rates {

@@ -48,9 +48,9 @@ pub struct Scenario {
 }
 
 const PARTITIONS_MAX: u32 = 100_000;
-const PRODUCERS_MAX: u32 = 10_000;
+pub(crate) const PRODUCERS_MAX: u32 = 10_000;
 const READERS_MAX: u32 = 100;
-const CONSUMERS_MAX: u32 = 1_000;
+pub(crate) const CONSUMERS_MAX: u32 = 1_000;
 /// Of a partition, in four segments of the least size that Kafka takes.
 const RETENTION_BYTES_MIN: u64 = 4 << 20;
 const RECORD_BYTES_MAX: u64 = 64 << 20;

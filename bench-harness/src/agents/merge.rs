@@ -77,6 +77,8 @@ impl Collected {
             let topics = if is_by_topic { 1 } else { scenario.topics as usize };
             all.breakdown = Breakdown::join(&breakdowns, topics);
         }
+        all.breakdown.conditions = parts.iter().find_map(|it| it.breakdown.conditions.clone());
+        all.breakdown.requests = parts.iter().map(|part| part.breakdown.requests).sum();
         for (snapshot, sample) in all.snapshots.iter_mut().zip(&self.samples) {
             snapshot.server = Some(*sample);
         }

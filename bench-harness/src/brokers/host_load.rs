@@ -10,6 +10,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::data::log_directories;
+use super::jvm::{JvmCounters, JvmLoad, Jvms};
 use super::other_processes::other_cpu_time;
 use crate::proc::HostCpu;
 
@@ -25,6 +26,8 @@ pub(crate) struct HostCounters {
     /// Of the brokers' CPUs. An agent of release 0.6.0 sends neither this nor the next.
     cpu_ticks: Option<HostCpu>,
     other_cpu_time: Option<Duration>,
+    /// Nor does one of release 0.8.0 send this.
+    jvm: Option<JvmCounters>,
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -58,6 +61,10 @@ pub(crate) struct HostLoad {
     pub(crate) steal_share: Option<f64>,
     /// The CPU time of other processes over the elapsed time.
     pub(crate) other_cores: Option<f64>,
+    /// The part of that which the idle brokers of the same comparison used.
+    pub(crate) idle_broker_cores: Option<f64>,
+    /// Of the brokers that are JVMs.
+    pub(crate) jvm: Option<JvmLoad>,
     /// Whether this is the host of this process.
     pub(crate) is_local: bool,
 }
@@ -66,7 +73,8 @@ impl HostCounters {
     /// Reads the counters for the processes `pids`, which are on this host.
     pub(crate) fn of_brokers(pids: &[u32]) -> Self {
         let directories: Vec<PathBuf> = pids.iter().flat_map(|&pid| log_directories(pid)).collect();
-        Self { other_cpu_time: Some(other_cpu_time(pids)), ..Self::read(pids, &directories) }
+        let (other_cpu_time, jvm) = (Some(other_cpu_time(pids)), Jvms::among(pids).read());
+        Self { other_cpu_time, jvm, ..Self::read(pids, &directories) }
     }
 
     /// Those that are cheap enough to poll, where the directories of the brokers' data are known.
@@ -84,7 +92,7 @@ impl HostCounters {
         let interfaces = parse_interfaces(&table, speed);
         let stat = fs::read_to_string("/proc/stat").unwrap_or_default();
         let (drives, cpu_ticks) = (drives.unwrap_or_default(), HostCpu::parse_some(&stat, &cpus));
-        Self { cpus: cpus.len(), drives, interfaces, cpu_ticks, other_cpu_time: None }
+        Self { cpus: cpus.len(), drives, interfaces, cpu_ticks, other_cpu_time: None, jvm: None }
     }
 }
 
@@ -105,6 +113,8 @@ impl HostLoad {
         Self {
             steal_share: first.cpu_ticks.zip(last.cpu_ticks).map(|(from, to)| to.steal_since(from)),
             other_cores: others.map(|(from, to)| to.saturating_sub(from).div_duration_f64(elapsed)),
+            idle_broker_cores: None,
+            jvm: first.jvm.zip(last.jvm).map(|(from, to)| JvmLoad::between(from, to, elapsed)),
             is_local: false,
             cpus: Some(last.cpus).filter(|count| *count > 0),
             drive_share: busy.reduce(f64::max).map(|share| share.min(1.0)),
@@ -131,6 +141,8 @@ impl HostLoad {
             network_share: both(self.network_share, other.network_share, f64::max),
             steal_share: both(self.steal_share, other.steal_share, f64::max),
             other_cores: both(self.other_cores, other.other_cores, |one, other| one + other),
+            idle_broker_cores: None,
+            jvm: self.jvm.zip(other.jvm).and_then(|(one, other)| JvmLoad::sum(&[one, other], 1)),
         }
     }
 }
@@ -182,6 +194,7 @@ fn the_busiest_interface_and_drive_count() {
             interfaces: parse_interfaces(&table, |name| (name == "eth0").then_some(1_000)),
             cpu_ticks: Some(HostCpu { total: busy_ms, idle: 0, steal: sectors }),
             other_cpu_time: Some(Duration::from_millis(busy_ms)),
+            jvm: None,
         }
     };
     let (first, last) = (counters(50, 900, 0), counters(54, 1_400, 125_000_000));
@@ -194,7 +207,7 @@ fn the_busiest_interface_and_drive_count() {
         network_share: Some(0.5),
         steal_share: Some(0.008),
         other_cores: Some(0.25),
-        is_local: false,
+        ..HostLoad::default()
     };
     assert_eq!(load, expected);
     let twice = HostLoad {

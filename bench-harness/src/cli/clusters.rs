@@ -39,6 +39,10 @@ pub(super) struct Clusters {
 }
 
 impl Clusters {
+    pub(super) fn is_empty(&self) -> bool {
+        self.cluster.is_empty()
+    }
+
     pub(super) fn options(&self) -> Result<Options, Failure> {
         Ok(Options { client: read_client(self.command_config.as_deref())?, ..Options::default() })
     }
@@ -63,6 +67,12 @@ impl Clusters {
         let names: BTreeSet<&str> = self.cluster.iter().map(|it| it.name.as_str()).collect();
         if self.cluster.len() > 2 || names.len() < self.cluster.len() {
             return Err("--cluster: name one or two clusters, each once");
+        }
+        // clap drops a requirement that conflicts with a given flag, such as --brokers.
+        if self.command_config.is_some() && names.is_empty() {
+            return Err(
+                "--command-config needs --cluster: for brokers that `compare` starts, use --tls",
+            );
         }
         if !self.broker_agents.iter().all(|agents| names.contains(agents.name.as_str())) {
             return Err("--broker-agents: NAME must be the name of a --cluster");

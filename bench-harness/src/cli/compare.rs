@@ -14,8 +14,8 @@ use super::run::{PICTURE, print_json, read_sample};
 use super::scenario::{Load, complete};
 use crate::brokers::Kind;
 use crate::compare::{
-    self, Contender, JAVA_LINGER, Placement, Plan, Progress, ROUNDS, Setting, Shape, Verbosity,
-    closed_loop, summary_with,
+    self, Contender, JAVA_BUFFER, JAVA_LINGER, Placement, Plan, Progress, ROUNDS,
+    STEADY_PARTITIONS, Setting, Shape, Verbosity, closed_loop, summary_with,
 };
 use crate::cores::{Cores, load_for};
 use crate::output;
@@ -28,6 +28,9 @@ use crate::workload::Durability;
 
 /// Measure Ringlane and stock Apache Kafka side by side, started on this host or already running.
 ///
+/// Begin with --production: three brokers of each kind with three replicas and TLS, under the loads
+/// of applications with Java's default clients.
+///
 /// The Ringlane binary comes from the same build as this program. Kafka is fetched with Maven if
 /// needed, and needs Java 17. Both are pinned to the same CPUs, warmed up until their CPU per
 /// record stops falling, and measured in turns at each durability: `page-cache` (Kafka's default)
@@ -39,14 +42,15 @@ use crate::workload::Durability;
 /// stopped absorbing the load. Each trial waits until durable writes to the drive are steady.
 ///
 /// Each row has a ratio, its interval and a verdict: ahead, behind, about equal, or too close to
-/// tell. Any possible effect of noise on the host is counted against the broker that leads. A row
-/// has "no conclusion", with the reason, if records were lost or a broker did not sustain the load.
+/// tell. "Worst case too" marks a lead that no effect of the host's noise can explain. A row has
+/// "no conclusion", with the reason, if records were lost, a broker did not sustain the load, or the
+/// loser's trials were the noisier ones.
 /// The exit code is 0 if the verdicts can be trusted, and 3 if they cannot.
 ///
 /// Unless --linger is given, the loads with a rate have the defaults of Java's producer: a linger
 /// of 5 ms and sticky partitioning.
 ///
-/// Without --quick and without a rate, the rate is raised until each broker reaches its limit:
+/// Without --production, --quick or a rate, the rate is raised until each broker reaches its limit:
 /// 1,000 records a second, 3,000, 10,000 and so on until a rate fails, then rates in between.
 ///
 /// The result is a directory: `index.html`, a self-contained page, `summary.md` and pictures (SVG)
@@ -55,7 +59,8 @@ use crate::workload::Durability;
 /// results so far.
 #[derive(Args)]
 #[command(after_help = "Examples:
-  ringlane-bench compare --quick --out quick          about 20 minutes; open quick/index.html
+  ringlane-bench compare --production --out prod      at most 35 minutes; open prod/index.html
+  ringlane-bench compare --quick --out quick          one broker without TLS, about 25 minutes
   ringlane-bench compare --out full                   each broker to its limit, and every shape
   ringlane-bench compare --brokers 3 --defaults --workload workload.yaml --out replicated
   ringlane-bench compare --within 15m --rounds 4 --duration 10s --out shorter
@@ -67,10 +72,25 @@ To measure another broker, give a shell command that starts it. The broker must 
 durability (page-cache or disk), which is not checked:
   ringlane-bench compare --quick --target ringlane --target 'mine:page-cache=my-broker --listen 127.0.0.1:$PORT --data $DIR' --out mine")]
 pub(super) struct Compare {
-    /// Run a short comparison, with three maximum rates and three latency curves, in about 20
-    /// minutes.
+    /// Compare clusters of three brokers with three replicas and TLS, each at its default
+    /// durability, in at most 35 minutes.
+    ///
+    /// The five loads have Java's default producer and consumer groups: the maximum rate without
+    /// and with keys; a steady rate; a steady rate with keys, lz4 and three groups; and one record
+    /// at a time. A steady rate is a share of the slower cluster's maximum, and is lowered until
+    /// neither cluster is near 80 % of its CPUs. With --cluster, the connections are those of
+    /// --command-config.
+    #[arg(long, conflicts_with_all = ["quick", "rate", "from", "shapes", "durability", "java_producer"])]
+    production: bool,
+    /// Run a short comparison of single brokers, with three maximum rates and three latency curves,
+    /// in about 25 minutes.
     #[arg(long)]
     quick: bool,
+    /// Use TLS for every load, and for replication, with a certificate that is made for the run.
+    ///
+    /// For running clusters, it checks that --command-config has TLS.
+    #[arg(long)]
+    tls: bool,
     /// Give no verdict on a load with a disturbed trial or a broker that was still warming up, and
     /// exit with 3 unless `valid` in compare.json is true.
     #[arg(long)]
@@ -79,8 +99,10 @@ pub(super) struct Compare {
     /// any other broker [default: ringlane and kafka]
     #[arg(long = "target", value_name = "BROKER")]
     targets: Vec<Kind>,
-    /// Start clusters of this many brokers, with up to 3 replicas and min.insync.replicas=2.
-    #[arg(long, value_name = "COUNT", default_value_t = 1)]
+    /// Start clusters of this many brokers, with up to 3 replicas and min.insync.replicas=2
+    /// [default: 1; with --production: 3]
+    #[arg(long, value_name = "COUNT", default_value_t = 1, hide_default_value = true)]
+    #[arg(default_value_if("production", "true", "3"))]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=9))]
     brokers: u16,
     /// Start both brokers with this setting. For only one of them, write `kafka:KEY=VALUE` or
@@ -97,7 +119,8 @@ pub(super) struct Compare {
     #[arg(long, conflicts_with = "durability")]
     defaults: bool,
     /// The additional load shapes to measure after the rate tests. Without a value: none [default:
-    /// all; with --quick: the first four; with a rate: none]
+    /// all but the first four, which are those of --production; with --quick: the next four; with a
+    /// rate: none]
     #[arg(long, value_name = "SHAPE,...", value_delimiter = ',', num_args = 0..)]
     shapes: Option<Vec<Shape>>,
     /// Repeat the steady load with Kafka's own Java producer, and report whether its latencies
@@ -110,7 +133,7 @@ pub(super) struct Compare {
     #[arg(long, value_name = "RATE", conflicts_with_all = ["rate", "quick"])]
     from: Option<Rate>,
     /// The time limit for a broker's warm-up, at the start and again before each load [default:
-    /// 10min, quick: 3min]
+    /// 10min; quick: 3min; production: 3min, and then 1min]
     #[arg(long, value_name = "TIME")]
     preheat: Option<Span>,
     /// The directory for the result. An earlier result in it is replaced.
@@ -122,7 +145,7 @@ pub(super) struct Compare {
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..=1000))]
     rounds: Option<u16>,
     /// The time after which no higher rate is tried and no trial is repeated [default: 1h, quick:
-    /// 15min]
+    /// 20min, production: 33min]
     #[arg(long, value_name = "TIME")]
     within: Option<Span>,
     /// Print the contents of `compare.json` on standard output, instead of a table.
@@ -145,15 +168,19 @@ pub(super) struct Compare {
 
 /// How long a comparison may take.
 const WITHIN: Span = Span(Duration::from_secs(60 * 60));
-const QUICK_WITHIN: Span = Span(Duration::from_secs(15 * 60));
+const QUICK_WITHIN: Span = Span(Duration::from_secs(20 * 60));
+const PRODUCTION_WITHIN: Span = Span(Duration::from_secs(33 * 60));
 
 /// How long each broker may take to get warm.
 const WARM_UP_MAX: Span = Span(Duration::from_secs(10 * 60));
 const QUICK_WARM_UP_MAX: Span = Span(Duration::from_secs(3 * 60));
+/// For each load of `--production`, after a first warm-up as long as that of `--quick`.
+const PRODUCTION_WARM_UP_MAX: Span = seconds(60);
 
 /// A closed loop is measured briefly, because it fills the drive at full speed.
 const FLAT_OUT_MAX: Duration = Duration::from_secs(20);
 const QUICK_FLAT_OUT_MAX: Duration = Duration::from_secs(6);
+const PRODUCTION_FLAT_OUT_MAX: Duration = Duration::from_secs(8);
 
 /// However large its page cache is, Linux by default writes a page back after 30 to 35 s.
 const SUSTAIN: Span = seconds(45);
@@ -206,10 +233,11 @@ impl Compare {
     }
 
     fn plan(self) -> Result<Plan, Failure> {
+        let is_short = self.quick || self.production;
         let over_workload =
-            if self.quick { self.pace(false, self.brokers).0 } else { Settings::default() };
+            if is_short { self.pace(false, self.brokers).0 } else { Settings::default() };
         let mut file = self.load.read(over_workload, self.quiet)?;
-        if file.seeks_rate || self.from.is_some() {
+        if file.seeks_rate || self.from.is_some() || self.production {
             file.settings.rate = None;
         }
         let client = self.clusters.options()?.client;
@@ -226,22 +254,26 @@ impl Compare {
             true => (self.kinds()?, Placement::of_clusters(&Cores::of_this_host(), self.brokers)),
             false => (Vec::new(), self.clusters.placement(&clusters)?),
         };
+        let has_tls = self.has_tls(&kinds, &clusters)?;
         let given = file.settings;
         let has_loaders = clusters.iter().any(|cluster| cluster.fleet.loader_count() > 0);
         let sustain = match file.extras.sustain.take() {
             Some(_) if has_loaders => {
                 return Err(Failure::Usage("--sustain does not work with --agents".into()));
             }
+            // Waiting for the page cache in every trial would double the time of `--production`.
+            given if self.production => given.or((!has_loaders).then_some(seconds(0))),
             given => given.or((!has_loaders).then_some(SUSTAIN)),
         };
         // Whoever sets a linger describes a producer of their own.
         if given.linger.is_none() && clusters.iter().all(|cluster| cluster.fleet.has_sticky()) {
             file.extras.sticky.get_or_insert(true);
         }
-        let is_ladder = !self.quick && given.rate.is_none();
+        let is_ladder = !is_short && given.rate.is_none();
         let (defaults, rounds) = self.pace(is_ladder, brokers);
         let defaults = Settings { linger: Some(JAVA_LINGER), ..defaults };
-        let defaults = defaults.or(default_load(&clusters, &placement));
+        let load = default_load(&clusters, &placement);
+        let defaults = defaults.or(if self.production { of_an_application(load) } else { load });
         let rounds = self.rounds.map_or(rounds, usize::from);
         let scenario = complete(given.clone().or(defaults), &file.extras)?;
         clusters
@@ -251,17 +283,20 @@ impl Compare {
         let declared =
             kinds.iter().map(Kind::declared).chain(clusters.iter().map(|it| it.declared));
         let declared: Vec<Durability> = declared.flatten().collect();
-        let (within, warm_up_max) =
-            if self.quick { (QUICK_WITHIN, QUICK_WARM_UP_MAX) } else { (WITHIN, WARM_UP_MAX) };
+        let (within, [first_warm_up_max, warm_up_max]) = self.time_limits();
+        let only_defaults = self.defaults || self.production;
         let both = vec![Durability::PageCache, Durability::Disk];
         let is_full = is_ladder && self.shapes.is_none() && kinds.contains(&Kind::Kafka);
         Ok(Plan {
             is_strict: self.strict,
             may_add_rounds: self.rounds.is_none(),
             checks_java_producer: self.java_producer || is_full,
-            levels: if self.defaults { both } else { levels(&declared, scenario.durability)? },
+            levels: if only_defaults { both } else { levels(&declared, scenario.durability)? },
             kinds,
-            only_defaults: self.defaults,
+            only_defaults,
+            has_tls,
+            is_production: self.production,
+            sizes_trials: given.duration.is_none() || self.production && !self.load.has_duration(),
             settings: self.settings.clone(),
             work: self.work()?,
             clusters,
@@ -271,12 +306,13 @@ impl Compare {
             first_rate: self.first_rate()?,
             flat_out: self.flat_out(&given, &scenario),
             sustain,
-            has_flat_out: given.rate.is_none(),
+            has_flat_out: given.rate.is_none() && !self.production,
             shapes: self.shapes(given.rate.is_some()),
-            within: self.within.unwrap_or(within),
+            within,
             command: command(),
             rounds,
-            warm_up_max: self.preheat.unwrap_or(warm_up_max),
+            first_warm_up_max,
+            warm_up_max,
             sample: read_sample(&scenario)?,
             scenario,
             extras: file.extras,
@@ -290,10 +326,41 @@ impl Compare {
         })
     }
 
+    /// Whether the brokers that are started get TLS everywhere.
+    fn has_tls(&self, kinds: &[Kind], clusters: &[Contender]) -> Result<bool, Failure> {
+        if let Some(plain) = clusters.iter().find(|cluster| self.tls && !cluster.has_tls()) {
+            return Err(Failure::Usage(format!(
+                "--tls: the clients reach {} without TLS; name its TLS listeners in --cluster, and \
+                 give the client's TLS settings with --command-config",
+                plain.name
+            )));
+        }
+        if self.tls && kinds.iter().any(|kind| kind.declared().is_some()) {
+            return Err(Failure::Usage(
+                "--tls configures only ringlane and kafka: start another broker yourself, and \
+                 measure it with --cluster and --command-config"
+                    .into(),
+            ));
+        }
+        Ok((self.tls || self.production) && self.clusters.is_empty())
+    }
+
+    /// The time for the whole, and for a broker's first and later warm-ups.
+    fn time_limits(&self) -> (Span, [Span; 2]) {
+        let (within, warm_ups) = match (self.production, self.quick) {
+            (true, _) => (PRODUCTION_WITHIN, [QUICK_WARM_UP_MAX, PRODUCTION_WARM_UP_MAX]),
+            (false, true) => (QUICK_WITHIN, [QUICK_WARM_UP_MAX; 2]),
+            (false, false) => (WITHIN, [WARM_UP_MAX; 2]),
+        };
+        (self.within.unwrap_or(within), warm_ups.map(|longest| self.preheat.unwrap_or(longest)))
+    }
+
     /// The default times of a turn, and the default number of rounds.
     fn pace(&self, is_ladder: bool, brokers: u16) -> (Settings, usize) {
         let (warm_up, duration, rounds) = match (self.quick, is_ladder) {
-            (true, _) => (1, 10, QUICK_ROUNDS),
+            _ if self.production => (1, 10, ROUNDS),
+            // At 1,000 records/s, so long gives p99.9 its samples.
+            (true, _) => (1, 13, QUICK_ROUNDS),
             (false, true) => (5, 20, 4),
             (false, false) => (10, 60, ROUNDS),
         };
@@ -309,7 +376,11 @@ impl Compare {
 
     /// The closed loop for the highest rate, with large batches unless the user chose a size.
     fn flat_out(&self, given: &Settings, scenario: &Scenario) -> (Scenario, usize) {
-        let longest = if self.quick { QUICK_FLAT_OUT_MAX } else { FLAT_OUT_MAX };
+        let longest = match (self.production, self.quick) {
+            (true, _) => PRODUCTION_FLAT_OUT_MAX,
+            (false, true) => QUICK_FLAT_OUT_MAX,
+            (false, false) => FLAT_OUT_MAX,
+        };
         let rounds =
             self.rounds.map_or(if self.quick { QUICK_ROUNDS } else { ROUNDS }, usize::from);
         let warm_up = given.warm_up.unwrap_or(seconds(1));
@@ -324,9 +395,10 @@ impl Compare {
     fn shapes(&self, has_rate: bool) -> Vec<Shape> {
         let wanted = match &self.shapes {
             Some(shapes) => shapes.as_slice(),
+            None if self.production => &Shape::PRODUCTION,
             None if has_rate => &[],
             None if self.quick => &Shape::QUICK,
-            None => Shape::value_variants(),
+            None => &Shape::value_variants()[Shape::PRODUCTION.len()..],
         };
         let is_needed = |shape: &Shape| match shape {
             Shape::Steady => self.java_producer,
@@ -345,10 +417,12 @@ impl Compare {
         if kinds.len() > 2 || (kinds.len() == 2 && kinds[0].name() == kinds[1].name()) {
             return Err(Failure::Usage("--target: name each broker once".into()));
         }
-        if self.brokers > 1 && kinds.iter().any(|kind| kind.declared().is_some()) {
+        if (self.brokers > 1 || self.production)
+            && kinds.iter().any(|kind| kind.declared().is_some())
+        {
             return Err(Failure::Usage(
-                "--brokers starts only ringlane and kafka: start another cluster yourself, and \
-                 measure it with --cluster or `run --replicas`"
+                "--brokers and --production start only ringlane and kafka: start another cluster \
+                 yourself, and measure it with --cluster or `run --replicas`"
                     .into(),
             ));
         }
@@ -399,6 +473,18 @@ fn default_load(clusters: &[Contender], placement: &Placement) -> Settings {
     loads
         .max_by_key(|load| load.partitions)
         .unwrap_or_else(|| load_for(placement.generator.len(), 0))
+}
+
+/// The steady load of `--production`, for the threads that `load` was made for: each has a producer,
+/// and a member of one group.
+fn of_an_application(load: Settings) -> Settings {
+    Settings {
+        partitions: load.partitions.max(Some(STEADY_PARTITIONS)),
+        groups: Some(1),
+        consumers: load.producers,
+        buffer: Some(JAVA_BUFFER),
+        ..load
+    }
 }
 
 /// Where records are to be when they are acknowledged: at each in turn.

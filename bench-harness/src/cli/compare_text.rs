@@ -1,6 +1,6 @@
 //! A comparison in the terminal. The table comes last, where it stays on the screen.
 
-use crate::compare::{End, Judged, Level, Report, Shaped, shapes_table};
+use crate::compare::{End, Judged, Level, Report, Shaped, shapes_table, terms};
 use crate::report::Colors;
 use crate::terminal::thousands;
 
@@ -8,7 +8,9 @@ use crate::terminal::thousands;
 pub(super) fn text(report: &Report, colors: Colors) -> String {
     let rows = report.table();
     let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max();
-    let mut text = report.promises().map_or_else(String::new, |promises| format!("{promises}\n\n"));
+    let mut text = report.promises().map_or_else(String::new, |promises| format!("{promises}\n"));
+    text.extend(terms(report).into_iter().map(|line| line + "\n"));
+    text += "\n";
     for row in &rows {
         let cell = |(column, cell): (usize, &String)| match (column, width(column).unwrap_or(0)) {
             (0, width) => format!("{cell:<width$}"),
@@ -17,7 +19,7 @@ pub(super) fn text(report: &Report, colors: Colors) -> String {
         };
         text += &(row.iter().enumerate().map(cell).collect::<Vec<_>>().join("  ") + "\n");
     }
-    for level in report.levels.iter().filter(|level| !level.is_trusted()) {
+    for level in report.essential().filter(|level| !level.is_trusted()) {
         text.extend(problems(level, colors).map(|line| line + "\n"));
     }
     text.extend(report.table_notes().iter().map(|note| colors.yellow(note) + "\n"));
@@ -30,6 +32,7 @@ pub(super) fn details(report: &Report, colors: Colors) -> String {
     let parts = [
         table(report, colors),
         usage(report),
+        format!("\n{}", shape_lines(report.request_table())),
         shapes(&report.defaults.shapes),
         conclusions.collect(),
     ];
@@ -84,7 +87,7 @@ fn shapes(shapes: &[Shaped]) -> String {
 fn shape_lines(rows: Vec<[String; 7]>) -> String {
     let (load_width, broker_width) = name_widths(&rows);
     let line = |[load, broker, rate, p50, p99, max, cpu]: [String; 7]| {
-        let figures = format!("{rate:>10}{p50:>9}{p99:>9}{max:>9}{cpu:>14}");
+        let figures = format!("{rate:>10}{p50:>11}{p99:>9}{max:>9}{cpu:>14}");
         format!("  {load:<load_width$}{broker:<broker_width$}{figures}\n")
     };
     rows.into_iter().map(line).collect()
@@ -135,7 +138,7 @@ fn figures(level: &Judged, rounds: usize) -> String {
     for (figure, value) in level.figures_alone() {
         row([&figure, &value, "", "", ""]);
     }
-    for ratio in &level.ratios {
+    for ratio in level.shown_ratios() {
         let (figure, values) =
             (&ratio.figure, [ratio.first, ratio.second].map(|of| ratio.show(of)));
         row([figure, &values[0], &values[1], &level.ratio_text(figure), &level.word(figure)]);

@@ -21,7 +21,7 @@ use crate::terminal::{micros, thousands};
 /// Compare two results: before and after a change, or of two brokers.
 ///
 /// The output begins with the durability of each result, and with every difference in their
-/// settings and hosts. Each ratio is the second result divided by the first.
+/// settings, clusters and hosts. Each ratio is the second result divided by the first.
 #[derive(Args)]
 #[command(after_help = "Examples:
   ringlane-bench diff before after
@@ -99,6 +99,10 @@ fn notes(first: &RunResult, second: &RunResult) -> Vec<String> {
              different guarantees"
         ),
     }];
+    let clusters = first.conditions().zip(second.conditions());
+    notes.extend(
+        clusters.and_then(|(one, other)| one.inequality(&other)).map(|it| format!("warning: {it}")),
+    );
     let (first, second) = (conditions(first), conditions(second));
     for name in first.keys().chain(second.keys()).collect::<BTreeSet<_>>() {
         let [one, other] =
@@ -113,12 +117,9 @@ fn notes(first: &RunResult, second: &RunResult) -> Vec<String> {
 /// What a result records of its scenario, target, generator and host, by name.
 fn conditions(result: &RunResult) -> BTreeMap<String, String> {
     let host = serde_json::to_value(&result.host).expect("plain values");
-    let mut all = BTreeMap::new();
-    for (prefix, object) in [("", &result.scenario), ("host ", &host)] {
-        let fields = object.as_object().into_iter().flatten();
-        let fields = fields.filter(|(name, _)| !["durability", "tuning"].contains(&name.as_str()));
-        all.extend(fields.map(|(name, value)| (format!("{prefix}{name}"), value.to_string())));
-    }
+    let mut all = BTreeMap::from_iter(result.settings());
+    let fields = host.as_object().into_iter().flatten().filter(|(name, _)| *name != "tuning");
+    all.extend(fields.map(|(name, value)| (format!("host {name}"), value.to_string())));
     for found in result.host.tuning.iter().flat_map(|tuning| &tuning.to_mend) {
         all.insert(format!("host {} of {}", found.setting, found.of), found.is.clone());
     }
@@ -161,6 +162,7 @@ fn table(first: &RunResult, second: &RunResult, colors: Colors) -> String {
         let (Some(one), Some(other)) = (of(first), of(second)) else { continue };
         let show = |value: f64| match unit {
             "us" => micros(value),
+            "records" => format!("{value:.1} {unit}"),
             _ => format!("{} {unit}", thousands(value)),
         };
         let ratio = if one > 0.0 { format!("{:.2}", other / one) } else { "-".to_owned() };
@@ -197,6 +199,10 @@ fn rows() -> Vec<Row> {
         "records/s",
         Box::new(|result| Some(result.rates.acknowledged_per_s)),
     ));
+    let requests = |result: &RunResult| Some(result.packing()?.per_s);
+    rows.push(("request rate".into(), "requests/s", Box::new(requests)));
+    let batch = |result: &RunResult| Some(result.packing()?.records_per_batch);
+    rows.push(("batch".into(), "records", Box::new(batch)));
     let cpu = |result: &RunResult| result.server.cpu_us_per_record;
     rows.push(("server CPU a record".into(), "us", Box::new(cpu)));
     rows.push(("server memory".into(), "MiB", Box::new(|result| result.server.rss_mib)));

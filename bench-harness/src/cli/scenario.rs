@@ -29,6 +29,11 @@ pub(super) struct Load {
 }
 
 impl Load {
+    /// Whether `--duration` was given.
+    pub(super) fn has_duration(&self) -> bool {
+        self.settings.duration.is_some()
+    }
+
     /// Merges the flags and the file. `over_workload` replaces values of a workload file only.
     pub(super) fn read(
         &self,

@@ -67,11 +67,11 @@ impl Trial {
         })
     }
 
-    /// Whether `figure` is a percentile without a sample beyond it.
-    pub(super) fn lacks_samples(&self, figure: &str) -> bool {
-        self.percentile(figure).is_some_and(|(latencies, quantile)| {
-            quantile < 1.0 && (latencies.len() as f64) < (1.0 / (1.0 - quantile)).round()
-        })
+    /// How many samples lie beyond `figure`, if it is a percentile.
+    pub(super) fn samples_beyond(&self, figure: &str) -> Option<u64> {
+        let (latencies, quantile) =
+            self.percentile(figure).filter(|(_, quantile)| *quantile < 1.0)?;
+        Some((latencies.len() as f64 * (1.0 - quantile)).round() as u64)
     }
 
     fn percentile(&self, figure: &str) -> Option<(&Latencies, f64)> {

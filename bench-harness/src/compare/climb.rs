@@ -1,12 +1,13 @@
 //! The steps of a comparison: flat out, then one rate or a climb to each broker's own limit, then
-//! the other shapes.
+//! the other shapes. `--production` has its shapes first, because its rate derives from one.
 
 use std::time::Duration;
 
 use super::defaults::{DEFAULT, Limit};
 use super::ladder;
 use super::obstacles::Circumstances;
-use super::shapes::{Conditions, Shape, Shaped, production_rate};
+use super::shapes::{Facilities, Shape, Shaped, production_rate};
+use super::sizing::{self, Share};
 use super::turns::{Purpose, Runner, Series, Step, Turns};
 use super::usage::Usage;
 use super::{
@@ -14,6 +15,7 @@ use super::{
     refuse_unequal, tls,
 };
 use crate::brokers::Kind;
+use crate::conditions::Conditions;
 use crate::floor::{self, Batching, FloorSpec};
 use crate::output;
 use crate::scenario::Scenario;
@@ -21,49 +23,99 @@ use crate::search::Search;
 use crate::units::Rate;
 use crate::validity::{blames_the_disk, blames_the_generator};
 
+/// The shares of their maximum at which the steady load of `--production` and [`Shape::FanOut`]
+/// begin. With keys nearly every record is a batch, which two followers and three groups fetch.
+const STEADY_SHARE: f64 = 0.1;
+const FAN_OUT_SHARE: f64 = 0.025;
+
 /// Measures everything. `report` keeps the results so far if a step fails.
 pub(super) fn run(runner: &Runner, report: &mut Report) -> Result<(), String> {
     let (plan, brokers) = (runner.plan, runner.contenders);
     for broker in brokers {
         report.comparison.warm_ups.push(preheat::flat_out(plan, broker)?);
-        plan.progress.complete(forecast::first_warm_up(plan.warm_up_max));
+        plan.progress.complete(forecast::first_warm_up(plan.first_warm_up_max));
     }
     let series = series(plan, brokers);
     if plan.has_flat_out {
         let (scenario, rounds) = plan.flat_out.clone();
-        let step = Step { scenario, rounds, purpose: Purpose::FlatOut };
+        let step = Step::new(scenario, rounds, Purpose::FlatOut);
         measure(runner, &step, series.iter().copied().filter(|it| it.is_default), report)?;
     }
+    let (before, after) =
+        plan.shapes.split_at(if plan.is_production { plan.shapes.len() } else { 0 });
+    before.iter().try_for_each(|&shape| measure_shape(runner, shape, brokers, report))?;
     match plan.rate {
         Some(rate) => {
             runner.end_load().map_err(|error| error.to_string())?;
-            measure(runner, &step(plan, rate, Purpose::Base), series.iter().copied(), report)?;
+            let (mut step, mut sentence) = (step(plan, rate, Purpose::Base), None);
+            if plan.is_production {
+                let maximum_per_s = report.defaults.slower_maximum(Shape::Maximum);
+                let share = Some(Share { first: STEADY_SHARE, maximum_per_s });
+                let warm_ups = &report.comparison.warm_ups;
+                sentence = sizing::fit(runner, (&mut step, share), &series, warm_ups)?;
+                output::write(&plan.out, vec![plan.scenario_file(&step.scenario)])?;
+            }
+            measure(runner, &step, series.iter().copied(), report)?;
+            report.defaults.levels.iter_mut().for_each(|it| it.rate_sentence = sentence.clone());
         }
         None => climb(runner, &series, report)?,
     }
-    plan.shapes.iter().try_for_each(|&shape| measure_shape(runner, shape, brokers, report))
+    after.iter().try_for_each(|&shape| measure_shape(runner, shape, brokers, report))
 }
 
-/// Starts the progress bar, and says how long the comparison will take.
+/// Starts the progress bar. Says how long the comparison will take, and what it cannot compare.
 pub(super) fn announce(plan: &Plan) {
     let load = |scenario, rounds| forecast::load(scenario, rounds, plan.warm_up_max);
     let durabilities = if plan.only_defaults { 1 } else { plan.levels.len() as u32 };
-    let each = forecast::first_warm_up(plan.warm_up_max)
+    let each = forecast::first_warm_up(plan.first_warm_up_max)
         + load(&plan.flat_out.0, plan.flat_out.1) * u32::from(plan.has_flat_out)
         + load(&plan.scenario, plan.rounds) * durabilities
         + plan.shapes.iter().map(|&shape| shape_length(plan, shape)).sum::<Duration>();
     let whole = each * (plan.kinds.len() + plan.clusters.len()) as u32;
     plan.progress.start(whole);
-    let search = plan
-        .rate
-        .map_or(format!(", plus up to {} to search for higher rates", plan.within), |_| "".into());
-    plan.say(&format!("the comparison takes about {} min{search}", whole.as_secs().div_ceil(60)));
+    let more = match plan.rate {
+        None => format!(", plus up to {} to search for higher rates", plan.within),
+        Some(_) if plan.is_production && plan.may_add_rounds => {
+            format!(", and adds rounds for open verdicts until {}", plan.within)
+        }
+        Some(_) => String::new(),
+    };
+    plan.say(&format!("the comparison takes about {} min{more}", whole.as_secs().div_ceil(60)));
+    for &shape in &plan.shapes {
+        let scenario = shape.scenario(&plan.scenario, &plan.flat_out.0, 0);
+        if let Some(why) = shape.obstacle(&scenario, facilities(plan)) {
+            plan.say(&format!("the shape {} will not be measured: {why}", shape.name()));
+        }
+    }
+    // A probe's topic has its cluster's default replicas, but the trials of both have the plan's.
+    let replicas = plan.extras.replicas.map_or(1, |count| usize::from(count.unsigned_abs()));
+    let probed = plan.clusters.iter().filter_map(|cluster| cluster.conditions.clone());
+    if let [one, other] = &Vec::from_iter(probed.map(|it| Conditions { replicas, ..it }))[..]
+        && let Some(inequality) = one.inequality(other)
+    {
+        plan.say(&format!("warning: {inequality}"));
+    }
+}
+
+fn facilities(plan: &Plan) -> Facilities {
+    let clusters = || plan.clusters.iter();
+    Facilities {
+        are_started_here: plan.clusters.is_empty(),
+        has_three_replicas: plan.extras.replicas >= Some(3),
+        has_tls: plan.has_tls_listeners()
+            || plan.kinds.is_empty() && clusters().all(Contender::has_tls),
+        is_local: plan.kinds.iter().all(|kind| kind.declared().is_none())
+            && clusters().all(|cluster| !cluster.pids.is_empty() && cluster.declared.is_none()),
+    }
 }
 
 /// The estimated time of a shape for one broker.
 fn shape_length(plan: &Plan, shape: Shape) -> Duration {
     let (flat_out, rounds) = &plan.flat_out;
     let scenario = shape.scenario(&plan.scenario, flat_out, 0);
+    if shape.obstacle(&scenario, facilities(plan)).is_some() {
+        return Duration::ZERO;
+    }
     forecast::load(&scenario, shape.rounds(*rounds), plan.warm_up_max)
 }
 
@@ -88,40 +140,38 @@ fn measure_shape(
         crate::output::write(&plan.out, vec![(orders::FILE.into(), orders::sample())])?;
         scenario.sample = Some(plan.out.join(orders::FILE));
     }
-    let skipped = shape.obstacle(
-        &scenario,
-        Conditions {
-            are_started_here: plan.clusters.is_empty(),
-            has_three_replicas: plan.extras.replicas >= Some(3),
-            has_tls_listeners: plan.has_tls_listeners(),
-            is_local: brokers
-                .iter()
-                .all(|broker| !broker.pids.is_empty() && broker.declared.is_none()),
-        },
-    );
+    let skipped = shape.obstacle(&scenario, facilities(plan));
     let lacks_rate = shape == Shape::Heavy && report.defaults.heavy_rate().is_none();
     let skipped = skipped.or(lacks_rate
         .then_some("its rate is derived from the load with Java's defaults, which has no result"));
     let skipped = skipped.map(str::to_owned).or_else(|| plan.check_space(&scenario).err());
-    let mut shaped = Shaped { shape, title: shape.title(&scenario), level: None, skipped };
-    if shaped.skipped.is_some() {
+    let mut step = Step::new(scenario, shape.rounds(plan.flat_out.1), Purpose::Shape(shape));
+    if skipped.is_some() {
         plan.progress.skip(shape_length(plan, shape) * brokers.len() as u32);
+        let title = shape.title(&step.scenario);
+        report.defaults.shapes.push(Shaped { shape, title, level: None, skipped });
+        return Ok(());
     }
-    let step =
-        Step { scenario, rounds: shape.rounds(plan.flat_out.1), purpose: Purpose::Shape(shape) };
     let secured = |broker| tls::secured(broker, &plan.work[0]);
-    let is_tls = shape.uses_tls() && shaped.skipped.is_none();
-    let brokers = if is_tls { brokers.iter().map(secured).collect() } else { brokers.to_vec() };
-    let mut all = Vec::new();
-    for broker in brokers.iter().filter(|_| shaped.skipped.is_none()) {
+    let is_secured = shape.uses_tls() && plan.has_tls_listeners() && !plan.has_tls;
+    let brokers = if is_secured { brokers.iter().map(secured).collect() } else { brokers.to_vec() };
+    let series = Vec::from_iter(brokers.iter().map(|broker| {
         let own = broker.default_durability;
         let durability = if plan.levels.contains(&own) { own } else { plan.levels[0] };
-        let series = Series { broker, durability, is_default: false };
-        all.push(Turns::new(series));
+        Series { broker, durability, is_default: false }
+    }));
+    let mut sentence = None;
+    if matches!(shape, Shape::OneAtATime | Shape::FanOut) {
+        let share = Share { first: FAN_OUT_SHARE, maximum_per_s: None };
+        let load = (&mut step, (shape == Shape::FanOut).then_some(share));
+        sentence = sizing::fit(runner, load, &series, &report.comparison.warm_ups)?;
     }
+    let mut shaped = Shaped { shape, title: shape.title(&step.scenario), level: None, skipped };
+    let mut all = Vec::from_iter(series.into_iter().map(Turns::new));
     let outcome = runner.measure(&step, &mut all, &report.comparison.warm_ups);
     let measured: Vec<_> = all.iter().filter(|turns| !turns.runs.is_empty()).collect();
     shaped.level = level(plan, &step, DEFAULT, &measured);
+    shaped.level.iter_mut().for_each(|level| level.rate_sentence = sentence.clone());
     for (side, turns) in shaped.sides().iter().zip(measured) {
         let name = side.target.split(' ').next().unwrap_or_default();
         let directory = plan.out.join("shapes").join(shape.name()).join(name);
@@ -162,7 +212,7 @@ fn series<'a>(plan: &Plan, brokers: &'a [Contender]) -> Vec<Series<'a>> {
 }
 
 fn step(plan: &Plan, rate: Rate, purpose: Purpose) -> Step {
-    Step { scenario: Scenario { rate, ..plan.scenario.clone() }, rounds: plan.rounds, purpose }
+    Step::new(Scenario { rate, ..plan.scenario.clone() }, plan.rounds, purpose)
 }
 
 fn climb(runner: &Runner, series: &[Series<'_>], report: &mut Report) -> Result<(), String> {

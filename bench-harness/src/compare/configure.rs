@@ -59,8 +59,8 @@ pub(super) struct Resources {
     pub(super) directories: usize,
 }
 
-/// Kafka's heap and threads. With one CPU they are those of its stock configuration. Ringlane
-/// finds its cores by itself.
+/// Kafka's heap, threads and socket buffers. With one CPU the first two are those of its stock
+/// configuration. Ringlane finds its cores by itself.
 pub(super) fn for_host(kind: &Kind, resources: Resources) -> Vec<String> {
     let Resources { cpus, memory_mib, directories } = resources;
     if *kind != Kind::Kafka {
@@ -73,6 +73,11 @@ pub(super) fn for_host(kind: &Kind, resources: Resources) -> Vec<String> {
         format!("num.network.threads={}", (cpus / 2).max(3)),
         format!("num.io.threads={}", cpus.max(directories).max(8)),
         format!("num.replica.fetchers={}", (cpus / 4).max(1)),
+        // The stock file fixes them at 100 and 64 KiB. With -1 the kernel grows them as needed, as
+        // it does Ringlane's.
+        "socket.send.buffer.bytes=-1".to_owned(),
+        "socket.receive.buffer.bytes=-1".to_owned(),
+        "replica.socket.receive.buffer.bytes=-1".to_owned(),
     ]
 }
 
@@ -120,7 +125,9 @@ mod tests {
 
     fn kafka(cpus: usize, memory_gib: u64) -> String {
         let resources = Resources { cpus, memory_mib: memory_gib << 10, directories: 1 };
-        for_host(&Kind::Kafka, resources).join(" ")
+        let settings = for_host(&Kind::Kafka, resources);
+        assert_eq!(settings.iter().filter(|it| it.ends_with("buffer.bytes=-1")).count(), 3);
+        settings[..4].join(" ")
     }
 
     #[test]

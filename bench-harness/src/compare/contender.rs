@@ -7,6 +7,7 @@ use ringlane_properties::Properties;
 
 use crate::agents::Fleet;
 use crate::brokers::{Broker, Kind, is_java, pending_deletions};
+use crate::conditions::Conditions;
 use crate::generator::{Job, Options};
 use crate::scenario::Scenario;
 use crate::settings::Settings;
@@ -60,6 +61,10 @@ pub(crate) struct Contender {
     pub(crate) fleet: Fleet,
     /// Client properties for `address`, in the place of the comparison's.
     pub(super) client: Option<Properties>,
+    /// What the probe of a running cluster has found.
+    pub(super) conditions: Option<Conditions>,
+    /// The processes of the comparison's other broker, which idle during this one's turns.
+    pub(super) idle_pids: Vec<u32>,
 }
 
 impl Contender {
@@ -73,6 +78,8 @@ impl Contender {
             brokers: 1 + broker.other_pids.len(),
             fleet: Fleet::default(),
             client: None,
+            conditions: None,
+            idle_pids: Vec::new(),
         }
     }
 
@@ -114,8 +121,25 @@ impl Contender {
             ));
         }
         let pids = if pids.len() >= brokers { pids } else { Vec::new() };
-        let (address, client) = (addresses, None);
-        Ok(Self { name, address, pids, declared, default_durability, brokers, fleet, client })
+        let conditions = measured.breakdown.conditions;
+        let (address, client, idle_pids) = (addresses, None, Vec::new());
+        Ok(Self {
+            name,
+            address,
+            pids,
+            declared,
+            default_durability,
+            brokers,
+            fleet,
+            client,
+            conditions,
+            idle_pids,
+        })
+    }
+
+    /// Whether the clients reach this running cluster over TLS.
+    pub(crate) fn has_tls(&self) -> bool {
+        self.conditions.as_ref().is_some_and(Conditions::has_tls)
     }
 
     /// Whether its process is seen to be no JVM.

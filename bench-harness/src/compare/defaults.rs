@@ -4,6 +4,7 @@ use serde::Serialize;
 
 use super::finding::{NO_CONCLUSION, TOO_CLOSE};
 use super::judged::{NOISY_HOST, digits, range, short_name};
+use super::ladder::rounded;
 use super::level::MAXIMUM;
 use super::noise::Noise;
 use super::{Judged, Level, Shape, Shaped};
@@ -17,10 +18,11 @@ const WITHIN_A_STEP: &str =
     "the brokers' highest rates differ by no more than one step of the search";
 
 /// The figures of the headline's conclusions, at a fixed rate and in a closed loop.
-const AT_A_RATE: [&str; 7] = [
+const AT_A_RATE: [&str; 8] = [
     "produce p50",
     "produce p99",
     "produce p99.9",
+    "end to end p50",
     "end to end p99",
     "broker CPU",
     "disk writes",
@@ -87,10 +89,13 @@ impl Defaults {
     /// A fifth of what the slower broker has sustained with Java's defaults, to two digits. In an
     /// open loop the batches are smaller, so that half of it would saturate the broker.
     pub(super) fn heavy_rate(&self) -> Option<f64> {
-        let sides = self.shape(Shape::ClientDefaults)?.1.sides.iter();
-        let rate = sides.map(|side| side.rates.acknowledged_per_s).reduce(f64::min)? / 5.0;
-        let step = 10f64.powf(rate.log10().floor() - 1.0);
-        (rate >= 10.0).then(|| (rate / step).round() * step)
+        Some(rounded(self.slower_maximum(Shape::ClientDefaults)? / 5.0))
+    }
+
+    /// What the slower broker has sustained in the closed loop of `shape`.
+    pub(super) fn slower_maximum(&self, shape: Shape) -> Option<f64> {
+        let sides = self.shape(shape)?.1.sides.iter();
+        sides.map(|side| side.rates.acknowledged_per_s).reduce(f64::min).filter(|rate| *rate > 0.0)
     }
 
     /// The loads of the headline, each with the figures that its conclusions name.

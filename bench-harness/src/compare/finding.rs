@@ -2,18 +2,16 @@
 
 use serde::Serialize;
 
+use super::noise::Noise;
 use super::obstacles::{self, Circumstances, Effect};
 use super::ratios::{self, Ratio};
-use super::verdict::{VARYING, Verdict, decide, interval, survives};
+use super::verdict::{VARYING, Verdict, decide, geometric_mean, interval, survives};
 use super::worst_case::worst_case;
 use crate::result::RunResult;
 
 const NO_DIFFERENCE: &str = "no difference";
 pub(super) const NO_CONCLUSION: &str = "no conclusion";
 pub(super) const TOO_CLOSE: &str = "too close to tell";
-
-/// The reason for no conclusion when only the worst case prevents one.
-const WITHIN_NOISE: &str = "noise on the host could have changed the result";
 
 /// As `compare.json` holds it.
 #[derive(Clone, Debug, Serialize)]
@@ -26,6 +24,10 @@ pub(super) struct Finding {
     pub(super) worst_case: Option<[f64; 2]>,
     /// `ahead`, `no difference` or `no conclusion`.
     verdict: &'static str,
+    /// The second grade: whether the verdict also holds in the worst case.
+    pub(super) holds_in_worst_case: bool,
+    /// False for a percentile with too few samples beyond it, which people are not shown.
+    pub(super) has_samples: bool,
     /// The broker that is ahead.
     pub(super) ahead: Option<String>,
     /// Why there is no conclusion.
@@ -59,17 +61,30 @@ impl Finding {
                 Effect::Handicap(_) | Effect::Void => reasons.push(obstacle.reason),
             }
         }
+        let trials = &circumstances.trials;
         let worst_case = circumstances.weighs_noise.then(|| {
-            let sides = [0, 1].map(|side| (&circumstances.trials[side], is_warming[side]));
-            worst_case(sides, &figure, is_rate)
+            worst_case([0, 1].map(|side| (&trials[side], is_warming[side])), &figure, is_rate)
         });
         let mut verdict = decide(ratio.ratio, &by_round, reasons);
-        // A broker that is level while it still warms up may lead once it is warm.
-        let may_overtake = verdict == Verdict::NoDifference && is_warming.contains(&true);
-        if may_overtake || worst_case.is_some_and(|bounds| !survives(&verdict, bounds)) {
-            verdict = Verdict::NoConclusion(vec![WITHIN_NOISE.into()]);
-        }
         let name = |side: usize| sides[side].target.clone();
+        let is_decided = !matches!(verdict, Verdict::NoConclusion(_));
+        let holds_in_worst_case = is_decided && worst_case.is_some_and(|it| survives(&verdict, it));
+        let mut doubts = Vec::new();
+        // Noise that hits both brokers alike is in the interval already, because they take turns.
+        for side in (0..2).filter(|&side| is_decided && leader(&verdict) != Some(side)) {
+            if is_warming[side] && may_overtake(side, &verdict, rounds, (&figure, is_rate)) {
+                doubts.push(format!("{} was still warming up, and may catch up", name(side)));
+            }
+            let is_noisier = || Noise::is_worse(&trials[side].noise(), &trials[1 - side].noise());
+            if worst_case.is_some() && !holds_in_worst_case && is_noisier() {
+                doubts.push(format!("the trials of {} were the noisier ones", name(side)));
+            }
+        }
+        let holds_in_worst_case = holds_in_worst_case && doubts.is_empty();
+        if !doubts.is_empty() {
+            verdict = Verdict::NoConclusion(doubts);
+        }
+        let has_samples = !trials.iter().any(|side| side.lacks_samples(&figure));
         let ahead = leader(&verdict).map(name);
         let warming_up = (0..2).filter(|&side| is_warming[side]).map(name).collect();
         let (verdict, reasons) = match verdict {
@@ -78,12 +93,22 @@ impl Finding {
             Verdict::NoConclusion(reasons) => (NO_CONCLUSION, reasons),
         };
         let interval = interval(ratio.ratio, &by_round);
-        Self { figure, interval, worst_case, verdict, ahead, reasons, warming_up }
+        Self {
+            figure,
+            interval,
+            worst_case,
+            verdict,
+            holds_in_worst_case,
+            has_samples,
+            ahead,
+            reasons,
+            warming_up,
+        }
     }
 
     /// The first reason that prevents a verdict, however far apart the brokers are.
     pub(super) fn obstacle(&self) -> Option<&String> {
-        self.reasons.iter().find(|reason| *reason != VARYING && *reason != WITHIN_NOISE)
+        self.reasons.iter().find(|reason| *reason != VARYING)
     }
 
     /// The verdict for people. Programs rely on the words of `verdict`.
@@ -94,4 +119,25 @@ impl Finding {
             other => other,
         }
     }
+}
+
+/// Whether `verdict` falls if `side` has the figure of its best round in every round. A broker that
+/// is level while it still warms up may always lead once it is warm.
+fn may_overtake(
+    side: usize,
+    verdict: &Verdict,
+    rounds: &[Vec<&RunResult>],
+    (figure, is_rate): (&str, bool),
+) -> bool {
+    let value = |result: &RunResult| ratios::value(result, figure).map_or(0.0, |(value, _)| value);
+    let sorted = |one: &&&RunResult, other: &&&RunResult| value(one).total_cmp(&value(other));
+    let own = rounds[side].iter();
+    let Some(&best) = (if is_rate { own.max_by(sorted) } else { own.min_by(sorted) }) else {
+        return true;
+    };
+    let mut credited = rounds.to_vec();
+    credited[side].fill(best);
+    let by_round = ratios::by_round(&credited, figure);
+    let bounds = interval(geometric_mean(&by_round), &by_round);
+    *verdict == Verdict::NoDifference || !bounds.is_some_and(|bounds| survives(verdict, bounds))
 }

@@ -1,7 +1,8 @@
 //! Repeats the steady load with Kafka's own Java producer. If it measures what our generator did,
 //! the comparison does not depend on our client.
 
-use ringlane_client::{Admin, Client, ClientConfig, Error, NewTopic};
+use ringlane_client::{Admin, Client, ClientConfig, Dialer, Error, NewTopic};
+use ringlane_properties::Properties;
 use serde::Serialize;
 
 use super::contender::Contender;
@@ -58,10 +59,14 @@ pub(super) fn check(
         scenario.linger.0.as_millis(),
         scenario.batch_size.0,
     );
-    let arguments: Vec<String> = arguments.split(' ').map(str::to_owned).collect();
-    let outcome = administer(&broker.address, &topic, true).and_then(|()| {
+    let mut arguments: Vec<String> = arguments.split(' ').map(str::to_owned).collect();
+    // Those of `--tls`, which hold no secret.
+    let client = broker.client.clone().unwrap_or_default();
+    let property = |key| Some(format!("{key}={}", client.non_empty(key)?));
+    arguments.extend(client.keys().filter_map(property));
+    let outcome = administer((&broker.address, &client), &topic, true).and_then(|()| {
         let printed = java_producer(cpus, &arguments);
-        administer(&broker.address, &topic, false).map(|()| printed)
+        administer((&broker.address, &client), &topic, false).map(|()| printed)
     });
     let latency = &ours.produce_latency_us;
     JavaCheck::new(
@@ -72,11 +77,17 @@ pub(super) fn check(
 }
 
 /// Creates `topic`, or deletes it.
-fn administer(target: &str, topic: &NewTopic, creates: bool) -> Result<(), String> {
-    let input = (target.to_owned(), topic.clone());
-    on_a_shard(input, async move |reactor, (target, topic): (String, NewTopic)| {
+fn administer(
+    (target, client): (&str, &Properties),
+    topic: &NewTopic,
+    creates: bool,
+) -> Result<(), String> {
+    let input = (target.to_owned(), client.clone(), topic.clone());
+    on_a_shard(input, async move |reactor, (target, client, topic): (String, _, NewTopic)| {
+        let dialer = Dialer::for_client(&reactor, &client).await.map_err(|it| it.to_string())?;
         let done: Result<(), Error> = async {
-            let client = Client::connect(&reactor, ClientConfig::new(addresses(&target))).await?;
+            let config = ClientConfig::new(addresses(&target));
+            let client = Client::connect_with(&reactor, config, dialer).await?;
             match creates {
                 true => Admin::new(&client).create_topic(&topic).await.map(drop),
                 false => Admin::new(&client).delete_topic(&topic.name).await,

@@ -9,11 +9,15 @@ use super::noise::Noise;
 use super::obstacles::Circumstances;
 use super::usage::Usage;
 use super::verdict::ROUNDS_MIN;
+use super::worst_case::Trials;
 use super::{Level, Ratio, WarmUp};
 use crate::result::RunResult;
 
 /// What follows a verdict that was taken on a noisy host.
 pub(super) const NOISY_HOST: &str = ", noisy host";
+
+/// What follows a lead of the second grade.
+pub(super) const WORST_CASE_TOO: &str = ", worst case too";
 
 /// A level as `compare.json` holds it.
 #[derive(Clone, Debug, Serialize)]
@@ -32,6 +36,8 @@ pub(crate) struct Judged {
     pub(super) noise: Vec<Vec<Noise>>,
     /// Whether its verdicts are marked as taken on a noisy host.
     pub(super) is_noisy: bool,
+    /// How its rate was chosen, if that was derived from the brokers' maximum.
+    pub(super) rate_sentence: Option<String>,
     /// Whether its verdicts allow for disturbed trials.
     #[serde(skip)]
     pub(super) weighs_noise: bool,
@@ -66,12 +72,21 @@ impl Judged {
         let usage = level.sides.iter().map(|side| Usage::of(side, None, &[])).collect();
         let rounds = rounds.iter().map(Vec::len).min().unwrap_or(0);
         let Circumstances { warm_ups, trials, weighs_noise, .. } = circumstances;
-        let noise = trials.iter().map(|side| side.rounds.iter().map(|trial| trial.noise).collect());
-        let noise: Vec<Vec<Noise>> = noise.collect();
+        let noise: Vec<Vec<Noise>> = trials.iter().map(Trials::noise).collect();
         let is_noisy = level.sides.iter().any(RunResult::is_disturbed)
             || noise.iter().flatten().any(Noise::is_noisy);
         let weighs_noise = weighs_noise && rounds >= ROUNDS_MIN;
-        Self { level, rounds, verdicts, warm_ups, usage, noise, is_noisy, weighs_noise }
+        Self {
+            level,
+            rounds,
+            verdicts,
+            warm_ups,
+            usage,
+            noise,
+            is_noisy,
+            rate_sentence: None,
+            weighs_noise,
+        }
     }
 
     /// Whether `side` is valid, or invalid only in ways that the verdicts allow for.
@@ -89,12 +104,23 @@ impl Judged {
         self.verdicts.first().map_or(&[], |finding| &finding.warming_up)
     }
 
-    pub(super) fn is_closed_loop(&self) -> bool {
-        self.asked_per_s().is_none()
+    /// Whether its latencies are those of a closed loop's queue.
+    pub(crate) fn measures_queueing(&self) -> bool {
+        self.sides.iter().any(RunResult::measures_queueing)
     }
 
     fn find(&self, figure: &str) -> Option<(&Ratio, &Finding)> {
         self.ratios.iter().zip(&self.verdicts).find(|(ratio, _)| ratio.figure == figure)
+    }
+
+    /// False for a percentile with too few samples beyond it.
+    pub(super) fn has_samples(&self, figure: &str) -> bool {
+        self.find(figure).is_none_or(|(_, finding)| finding.has_samples)
+    }
+
+    /// The ratios that people are shown.
+    pub(crate) fn shown_ratios(&self) -> impl Iterator<Item = &Ratio> {
+        self.ratios.iter().filter(|ratio| self.has_samples(&ratio.figure))
     }
 
     /// The ratio of `figure` with its interval.
@@ -116,7 +142,11 @@ impl Judged {
     }
 
     fn mark(&self, finding: &Finding) -> &'static str {
-        if self.is_noisy && finding.reasons.is_empty() { NOISY_HOST } else { "" }
+        match finding.ahead.is_some() && finding.holds_in_worst_case {
+            true => WORST_CASE_TOO,
+            false if self.is_noisy && finding.reasons.is_empty() => NOISY_HOST,
+            false => "",
+        }
     }
 
     /// The first reason that prevents a verdict on `figure`, however narrow its interval is.
@@ -145,11 +175,12 @@ impl Judged {
             (None, []) => format!("{word} ({})", range(finding.interval)),
             (None, reasons) => format!("{word}, because {}", reasons.join("; ")),
         };
-        text += self.mark(finding);
-        let is_qualified = self.is_noisy || !finding.warming_up.is_empty();
-        if let (Some(bounds), Some(_), true) = (finding.worst_case, &finding.ahead, is_qualified) {
+        if let (Some(bounds), Some(_)) = (finding.worst_case, &finding.ahead) {
             let [least, _] = if is_inverted { invert(bounds) } else { bounds };
             text += &format!(", {}× in the worst case", digits(least));
+        }
+        if self.is_noisy && finding.reasons.is_empty() {
+            text += NOISY_HOST;
         }
         text
     }
@@ -185,9 +216,9 @@ impl Judged {
 
     /// The figures that matter most for its kind of load.
     pub(crate) fn main_figures(&self) -> &'static [&'static str] {
-        match self.asked_per_s() {
-            Some(_) => &["produce p50", "produce p99"],
-            None => &["acknowledged rate"],
+        match self.measures_queueing() {
+            false => &["produce p50", "produce p99"],
+            true => &["acknowledged rate"],
         }
     }
 }

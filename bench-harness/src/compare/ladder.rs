@@ -6,6 +6,13 @@ use crate::terminal::thousands;
 use crate::units::Span;
 use crate::validity::blames_the_generator;
 
+/// A rate that is derived from a measured one: to two digits, and at least 10 records/s.
+pub(super) fn rounded(rate: f64) -> f64 {
+    let rate = rate.max(10.0);
+    let step = 10f64.powf(rate.log10().floor() - 1.0);
+    (rate / step).round() * step
+}
+
 /// The next rate, with the indexes of the searches that try it. All searches take their large steps
 /// before any bisects, so that a time limit favours no broker.
 pub(super) fn next_step(searches: &[Search]) -> Option<(f64, Vec<usize>)> {

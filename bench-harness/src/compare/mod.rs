@@ -25,9 +25,11 @@ mod ratios;
 mod report;
 mod settling;
 mod shapes;
+mod sizing;
 mod space;
 mod summary;
 mod table;
+mod terms;
 mod tls;
 mod turns;
 mod usage;
@@ -67,9 +69,12 @@ pub(crate) use progress::{Progress, Verbosity};
 pub use ratios::Ratio;
 pub(crate) use ratios::in_a_line;
 pub(crate) use report::Report;
-pub(crate) use shapes::{JAVA_LINGER, Shape, Shaped, table as shapes_table};
+pub(crate) use shapes::{
+    JAVA_BUFFER, JAVA_LINGER, STEADY_PARTITIONS, Shape, Shaped, table as shapes_table,
+};
 pub use summary::summary;
 pub(crate) use summary::{picture, summary_with};
+pub(crate) use terms::terms;
 pub use warm::WarmUp;
 
 /// The rounds that tell a fifth less throughput from none, where trials vary by 5 %. The number is
@@ -89,6 +94,12 @@ pub(crate) struct Plan {
     pub(crate) clusters: Vec<Contender>,
     /// Kafka's client properties for TLS and SASL.
     pub(crate) client: Properties,
+    /// Whether the brokers that are started have TLS for every load, and between them.
+    pub(crate) has_tls: bool,
+    /// Whether the loads are those of `--production`. `rate` is then only an estimate.
+    pub(crate) is_production: bool,
+    /// Whether a load whose rate is found by probing also gets the duration that its samples need.
+    pub(crate) sizes_trials: bool,
     pub(crate) levels: Vec<Durability>,
     /// Whether each broker is measured only at its default durability.
     pub(crate) only_defaults: bool,
@@ -119,6 +130,7 @@ pub(crate) struct Plan {
     /// Whether Kafka's own producer repeats the steady load.
     pub(crate) checks_java_producer: bool,
     /// How long each broker is warmed up at most: at first, and again for each load.
+    pub(crate) first_warm_up_max: Span,
     pub(crate) warm_up_max: Span,
     pub(crate) scenario: Scenario,
     pub(crate) extras: Extras,
@@ -214,7 +226,9 @@ impl Comparison {
     pub(crate) fn targets(&self) -> Vec<&str> {
         let sides = self.levels.iter().flat_map(|level| &level.sides);
         let mut names = Vec::new();
-        for name in sides.map(|side| side.target.as_str()) {
+        // A comparison that ended early may have only shapes.
+        let warmed = self.warm_ups.iter().filter(|_| self.levels.is_empty()).map(|it| &it.target);
+        for name in sides.map(|side| &side.target).chain(warmed).map(String::as_str) {
             if !names.contains(&name) {
                 names.push(name);
             }
@@ -253,8 +267,7 @@ pub(crate) fn run(plan: &Plan) -> Result<Report, String> {
     }
     climb::announce(plan);
     plan.remove_earlier();
-    let text = plan.extras.write_with(&plan.scenario).into_bytes();
-    output::write(&plan.out, vec![("scenario.toml".into(), text)])?;
+    output::write(&plan.out, vec![plan.scenario_file(&plan.scenario)])?;
     let work = plan.work.iter().map(|directory| Scratch::create(directory));
     let work = work.collect::<Result<Vec<_>, _>>()?;
     plan.rate.map_or(Ok(()), |_| plan.check_space(&plan.scenario))?;
@@ -275,8 +288,12 @@ pub(crate) fn run(plan: &Plan) -> Result<Report, String> {
             levels: Vec::new(),
             ends: Vec::new(),
         };
-        let mut report =
-            Report { brokers: plan.brokers, setup: plan.setup(&host), ..comparison.into() };
+        let mut report = Report {
+            brokers: plan.brokers,
+            is_production: plan.is_production,
+            setup: plan.setup(&host),
+            ..comparison.into()
+        };
         let contenders = plan.contenders(&brokers)?;
         let runner = turns::Runner::new(plan, &host, &contenders)
             .map_err(|error| format!("the drive cannot be probed: {error}"))?;
@@ -382,7 +399,28 @@ impl Plan {
             )
         };
         let running = self.clusters.iter().cloned().map(Ok);
-        started.iter().zip(&self.kinds).map(contender).chain(running).collect()
+        let all = started.iter().zip(&self.kinds).map(contender).chain(running);
+        let mut all = all.collect::<Result<Vec<_>, _>>()?;
+        let pids = Vec::from_iter(all.iter().flat_map(|broker| broker.pids.clone()));
+        for broker in &mut all {
+            broker.idle_pids =
+                pids.iter().copied().filter(|pid| !broker.pids.contains(pid)).collect();
+            if self.has_tls {
+                *broker = tls::secured(broker, &self.work[0]);
+            }
+        }
+        Ok(all)
+    }
+
+    /// The CPUs that the brokers of one kind use together, if they are started here. Each node has
+    /// an equal part of the placement's, or all share them.
+    fn broker_cpus(&self) -> Option<usize> {
+        let (cpus, nodes) = (self.placement.brokers.len(), usize::from(self.brokers));
+        (cpus > 0).then_some(if cpus < nodes { cpus } else { cpus - cpus % nodes })
+    }
+
+    fn scenario_file(&self, scenario: &Scenario) -> output::Named {
+        ("scenario.toml".into(), self.extras.write_with(scenario).into_bytes())
     }
 
     /// The settings that `kind` is started with, besides its addresses.
@@ -399,7 +437,13 @@ impl Plan {
             settings.extend(kind.busy_retention().iter().map(|&setting| setting.to_owned()));
         }
         if self.has_tls_listeners() {
-            settings.extend(tls::settings(kind, &self.work[0], self.brokers));
+            settings.extend(tls::settings(kind, &self.work[0], self.brokers, self.has_tls));
+        }
+        if self.is_production {
+            // The default of 50 partitions would idle through every load, which only slows Kafka.
+            // Waiting for further members would add 3 s to each trial.
+            let groups = ["offsets.topic.num.partitions=3", "group.initial.rebalance.delay.ms=0"];
+            settings.extend(groups.map(str::to_owned));
         }
         if self.brokers > 1 {
             let replicas = self.extras.replicas.unwrap_or(1);
@@ -411,7 +455,7 @@ impl Plan {
     /// Whether the brokers that are started here also listen for TLS.
     fn has_tls_listeners(&self) -> bool {
         let is_known = |kind: &Kind| kind.declared().is_none();
-        self.shapes.iter().any(|shape| shape.uses_tls())
+        (self.has_tls || self.shapes.iter().any(|shape| shape.uses_tls()))
             && self.clusters.is_empty()
             && self.kinds.iter().all(is_known)
     }
@@ -491,7 +535,7 @@ impl Plan {
         };
         let other_pids = broker.pids.iter().skip(1).copied().collect();
         let client = broker.client.clone().unwrap_or_else(|| self.client.clone());
-        (job, Options { extras, other_pids, client, keeper: None })
+        (job, Options { extras, other_pids, client, ..Options::default() })
     }
 
     /// Runs a trial. If it fails while a drive is full, that is given as the reason.
@@ -501,8 +545,12 @@ impl Plan {
         scenario: &Scenario,
         trial: impl FnOnce() -> Result<Outcome, String>,
     ) -> Result<Outcome, String> {
-        let (outcome, host) =
-            watch_host(&broker.pids, self.data_directories(), !scenario.is_open_loop(), trial);
+        let (outcome, host) = watch_host(
+            (&broker.pids, &broker.idle_pids),
+            self.data_directories(),
+            !scenario.is_open_loop(),
+            trial,
+        );
         let ran_out = host.full.as_deref().map(space::ran_out);
         let failed = |why| format!("{}: {}", broker.name, ran_out.clone().unwrap_or(why));
         let mut outcome = outcome.map_err(failed)?;

@@ -18,6 +18,9 @@ const LATE_MIN: Duration = Duration::from_millis(1);
 /// A host that can have cost a trial more of its time is called noisy.
 const NOISY_SHARE: f64 = 0.05;
 
+/// Trials of a quiet host differ by less than this share of their time.
+const NOISIER_SHARE: f64 = 0.01;
+
 /// The disturbances of a trial, as `compare.json` holds them. What cannot be seen is zero.
 #[derive(Clone, Copy, PartialEq, Debug, Default, Serialize)]
 pub(crate) struct Noise {
@@ -29,6 +32,8 @@ pub(crate) struct Noise {
     pub(super) excess_steal_share: f64,
     /// What other processes can have taken from the broker's CPUs, or from the generator's.
     pub(super) other_process_share: f64,
+    /// The part of that which the comparison's other broker took while it was idle.
+    pub(super) idle_broker_share: f64,
     /// Of the time, in which an idle thread of the generator did not run.
     pub(super) paused_share: f64,
     /// Of the records, which the generator sent late enough to change their batches.
@@ -53,11 +58,13 @@ impl Noise {
             true => 2.0 * (broker_steal_share - steal_share).max(0.0),
             false => broker_steal_share,
         };
+        let of_cpus = |cores: Option<f64>| (cores.unwrap_or(0.0) / fewest_cpus as f64).min(1.0);
         Self {
             steal_share,
             broker_steal_share,
             excess_steal_share,
-            other_process_share: (host.other_cores.unwrap_or(0.0) / fewest_cpus as f64).min(1.0),
+            other_process_share: of_cpus(host.other_cores),
+            idle_broker_share: of_cpus(host.idle_broker_cores),
             paused_share: Pauses::of(&measured.total.pauses).map_or(0.0, |pauses| pauses.share),
             late_share: share_from(lag, late.as_nanos() as u64),
             clock_step_share: clock_steps_ms(measured).sum::<u64>() as f64 / 1e3 / seconds,
@@ -79,6 +86,7 @@ impl Noise {
             broker_steal_share: over_trials(|noise| noise.broker_steal_share),
             excess_steal_share: over_trials(|noise| noise.excess_steal_share),
             other_process_share: over_trials(|noise| noise.other_process_share),
+            idle_broker_share: over_trials(|noise| noise.idle_broker_share),
             paused_share: over_trials(|noise| noise.paused_share),
             late_share: over_trials(|noise| noise.late_share),
             clock_step_share: over_trials(|noise| noise.clock_step_share),
@@ -103,6 +111,17 @@ impl Noise {
     /// The part that the hypervisor took, from either.
     pub(super) fn stolen_share(&self) -> f64 {
         (self.steal_share + self.broker_steal_share.max(self.steal_share)).min(1.0)
+    }
+
+    /// Whether `own` trials lost clearly more time than the `others` in most rounds.
+    ///
+    /// The idle broker does not count. An idle Kafka takes more CPU than an idle Ringlane, so every
+    /// loss of Ringlane would be excused, and none of Kafka.
+    pub(super) fn is_worse(own: &[Self], others: &[Self]) -> bool {
+        let lost = |noise: &Self| noise.lost_share() - noise.idle_broker_share;
+        let worse =
+            own.iter().zip(others).filter(|(own, other)| lost(own) - lost(other) > NOISIER_SHARE);
+        2 * worse.count() > own.len()
     }
 
     pub(super) fn is_noisy(&self) -> bool {

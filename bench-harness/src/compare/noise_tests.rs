@@ -2,13 +2,14 @@
 
 use super::obstacles::Circumstances;
 use super::verdict_tests::{assert_said_everywhere, judge, report, run};
-use super::{Judged, Run, WarmUp};
+use super::{Judged, Run, Shape, Shaped, WarmUp};
 use crate::brokers::HostLoad;
 use crate::page::page_with;
 use crate::result::RunResult;
 use crate::validity::tests::result_of;
 
 const RATE: &str = "acknowledged rate";
+const LEADS: &str = "a, worst case too";
 
 fn weighing() -> Circumstances {
     Circumstances { weighs_noise: true, ..Circumstances::default() }
@@ -42,8 +43,8 @@ fn delay(_: usize, run: &mut Run) {
 #[test]
 fn a_lead_that_survives_the_noise_is_marked_and_trusted_but_not_valid() {
     let report = report(judged(3, delay));
-    let statement = "ahead is a, 3.00× (3.00–3.00), noisy host, 3.00× in the worst case";
-    assert_said_everywhere(&report, "3.00× (3.00–3.00) ahead, noisy host", statement);
+    let statement = "ahead is a, 3.00× (3.00–3.00), 3.00× in the worst case, noisy host";
+    assert_said_everywhere(&report, "3.00× (3.00–3.00) ahead, worst case too", statement);
     assert_said_everywhere(&report, "2.0 % of late records", "host disturbed trials of b");
     let json = report.to_json();
     assert!(json["trusted"] == true && json["valid"] == false);
@@ -54,7 +55,9 @@ fn a_lead_that_survives_the_noise_is_marked_and_trusted_but_not_valid() {
 #[test]
 fn a_tail_that_the_generator_caused_is_no_lead() {
     let level = judged(1, delay);
-    assert_eq!(level.lead("produce p99").as_deref(), Some("21.0× (21.0–21.0) too close to tell"));
+    assert_eq!(level.lead("produce p99").as_deref(), Some("21.0× (21.0–21.0) no conclusion"));
+    let reason = level.obstacle("produce p99").map(String::as_str);
+    assert_eq!(reason, Some("the trials of b were the noisier ones"));
     for figure in ["produce p50", "broker CPU"] {
         assert_eq!(level.word(figure), "about equal, noisy host");
     }
@@ -69,17 +72,42 @@ fn lost_time_is_credited_to_the_slower_broker_only() {
             let runs = rounds(1, |_, run| run.0.rates.acknowledged_per_s = rate);
             judge(&runs, hosts, weighing()).word(RATE)
         };
-        assert_eq!(word(800.0, [quiet, quiet]), "a");
-        assert_eq!(word(800.0, [quiet, noisy]), "too close to tell");
-        assert_eq!(word(800.0, [noisy, quiet]), "a, noisy host");
-        assert_eq!(word(700.0, [quiet, noisy]), "a, noisy host");
-        assert_eq!(word(1_250.0, [noisy, quiet]), "too close to tell");
-        assert_eq!(word(1_020.0, [quiet, noisy]), "too close to tell", "it may hide a lead");
+        assert_eq!(word(800.0, [quiet, quiet]), "a, worst case too");
+        assert_eq!(word(800.0, [quiet, noisy]), "no conclusion");
+        assert_eq!(word(800.0, [noisy, quiet]), "a, worst case too");
+        assert_eq!(word(700.0, [quiet, noisy]), "a, worst case too");
+        assert_eq!(word(1_250.0, [noisy, quiet]), "no conclusion");
+        assert_eq!(word(1_020.0, [quiet, noisy]), "no conclusion", "it may hide a lead");
     }
 }
 
 #[test]
-fn a_cost_that_the_noise_can_have_lowered_is_no_lead() {
+fn noise_that_hits_both_brokers_alike_only_costs_the_second_grade() {
+    let noisy = HostLoad { other_cores: Some(0.1), ..HostLoad::default() };
+    let runs = rounds(1, |_, run| run.0.rates.acknowledged_per_s = 1_075.0);
+    let report = report(judge(&runs, [noisy; 2], weighing()));
+    assert_eq!(
+        report.levels[0].lead(RATE).as_deref(),
+        Some("0.93× (0.93–0.93) behind, noisy host")
+    );
+    let json = report.to_json();
+    let mut verdicts = json["levels"][0]["verdicts"].as_array().into_iter().flatten();
+    let rate = verdicts.find(|verdict| verdict["figure"] == RATE).expect("a verdict");
+    assert!(rate["ahead"] == "b" && rate["holds_in_worst_case"] == false, "{rate}");
+}
+
+#[test]
+fn the_idle_broker_excuses_no_loss() {
+    let runs = rounds(1, |_, run| run.0.rates.acknowledged_per_s = 1_075.0);
+    let word = |idle_broker_cores| {
+        let busy = HostLoad { other_cores: Some(0.08), idle_broker_cores, ..HostLoad::default() };
+        judge(&runs, [busy, HostLoad::default()], weighing()).word(RATE)
+    };
+    assert_eq!([None, Some(0.08)].map(word), ["no conclusion", "b, noisy host"]);
+}
+
+#[test]
+fn a_cost_that_the_noise_can_have_lowered_lacks_the_second_grade() {
     let runs = rounds(1, |_, run| run.0.server.cpu_us_per_record = Some(4.0));
     let word = |other_cores| {
         let hosts = [HostLoad::default(), HostLoad { other_cores, ..HostLoad::default() }];
@@ -87,7 +115,7 @@ fn a_cost_that_the_noise_can_have_lowered_is_no_lead() {
     };
     assert_eq!(
         [None, Some(0.2), Some(5.0)].map(word),
-        ["b", "too close to tell", "too close to tell"]
+        ["b, worst case too", "b, noisy host", "b, noisy host"]
     );
 }
 
@@ -101,10 +129,10 @@ fn a_broker_that_is_warming_up_is_credited_with_its_best_round() {
         judge(&runs, Default::default(), Circumstances { native: vec!["a".into()], ..weighing() })
     };
     let close = level([12.0, 10.5, 9.0, 7.5]).lead("broker CPU");
-    assert_eq!(close.as_deref(), Some("1.50× (1.50–1.50) too close to tell"));
+    assert_eq!(close.as_deref(), Some("1.50× (1.50–1.50) no conclusion"));
     let clear = level([24.0, 21.0, 18.0, 15.0]);
-    assert_eq!(clear.word("broker CPU"), "a");
-    assert_eq!(clear.word("produce p50"), "too close to tell", "it may overtake");
+    assert_eq!(clear.word("broker CPU"), "a, worst case too");
+    assert_eq!(clear.word("produce p50"), "no conclusion", "it may overtake");
     let credit = "was still warming up, and is credited with its best round";
     assert_said_everywhere(&report(clear), credit, credit);
 }
@@ -116,7 +144,10 @@ fn a_handicap_without_a_bound_allows_only_the_lead_of_that_broker() {
         let circumstances = Circumstances { warm_ups, is_cold: [is_cold; 2], ..weighing() };
         judge(&rounds(3, |_, _| {}), Default::default(), circumstances).word("produce p50")
     };
-    assert_eq!([cold("b", true), cold("b", false), cold("a", true)], ["no conclusion", "a", "a"]);
+    assert_eq!(
+        [cold("b", true), cold("b", false), cold("a", true)],
+        ["no conclusion", LEADS, LEADS]
+    );
     let saturated = judged(3, |_, run| run.0.server.cpu_cores = Some(0.9));
     assert_eq!(saturated.word("produce p50"), "no conclusion");
     let limited = |rate| {
@@ -126,7 +157,10 @@ fn a_handicap_without_a_bound_allows_only_the_lead_of_that_broker() {
         });
         level.word(RATE)
     };
-    assert_eq!([500.0, 1_030.0, 2_000.0].map(limited), ["no conclusion", "no conclusion", "b"]);
+    assert_eq!(
+        [500.0, 1_030.0, 2_000.0].map(limited),
+        ["no conclusion", "no conclusion", "b, worst case too"]
+    );
 }
 
 #[test]
@@ -139,8 +173,8 @@ fn a_stall_is_not_excused_by_other_processes_that_ran_for_less_time_or_beside_bo
         let hosts = cores.map(|cores| HostLoad { other_cores: Some(cores), ..HostLoad::default() });
         judge(&runs, hosts, weighing()).word("produce p99.9")
     };
-    assert_eq!([[0.0, 0.005], [0.012, 0.012]].map(word), ["a"; 2]);
-    assert_eq!([[0.0, 0.012], [0.02, 0.02]].map(word), ["too close to tell"; 2]);
+    assert_eq!([[0.0, 0.005], [0.012, 0.012]].map(word), [LEADS; 2]);
+    assert_eq!([[0.0, 0.012], [0.02, 0.02]].map(word), ["no conclusion", "a"]);
 }
 
 #[test]
@@ -167,10 +201,13 @@ fn a_wrong_record_or_a_load_that_was_not_held_voids_every_row() {
 fn too_few_samples_void_only_the_percentiles_that_need_more() {
     let level = judged(3, |_, run| {
         run.1.total.produce.reset();
-        run.1.total.produce.record_n(3_000_000, 500).expect("in range");
+        run.1.total.produce.record_n(3_000_000, 11_000).expect("in range");
         refresh(run);
     });
-    assert_eq!(["produce p99", "produce p99.9"].map(|it| level.word(it)), ["a", "no conclusion"]);
+    assert_eq!(["produce p99", "produce p99.9"].map(|it| level.word(it)), [LEADS, "no conclusion"]);
+    let report = report(level);
+    assert_eq!(report.table()[3], ["1,000/s: produce p99.9", "–", "–", "too few samples"]);
+    assert!(!page_with(&report).contains("<td>produce p99.9</td>"));
 }
 
 #[test]
@@ -191,4 +228,15 @@ fn the_table_has_both_brokers_at_each_durability() {
     assert_eq!(lead("1,000/s, both in the page cache: produce p50"), Some("2.00"));
     assert_eq!(lead("1,000/s, both on disk: produce p99"), Some("3.00"));
     assert_eq!(lead("1,000/s: broker CPU"), Some("1.00"));
+}
+
+#[test]
+fn the_table_has_end_to_end_rows_and_names_what_was_not_measured() {
+    let mut report = report(judged(3, |_, _| {}));
+    let (title, skipped) = ("a broker is killed".to_owned(), Some("it needs three".to_owned()));
+    report.defaults.shapes.push(Shaped { shape: Shape::KilledBroker, title, level: None, skipped });
+    let table = report.table();
+    assert!(table.iter().any(|row| row[0] == "1,000/s: end to end p99"));
+    assert_eq!(table[table.len() - 1], ["a broker is killed", "–", "–", "not measured"]);
+    assert_eq!(report.table_notes()[0], "a broker is killed: not measured; it needs three");
 }

@@ -6,7 +6,7 @@ use crate::result::RunResult;
 use crate::validity::{PROXY_COSTS, READERS_BEHIND};
 
 /// Above this share of its CPUs, a broker's latencies are those of a queue.
-const SATURATED_SHARE: f64 = 0.8;
+pub(super) const SATURATED_SHARE: f64 = 0.8;
 
 /// What a verdict depends on, besides the results.
 #[derive(Clone, Debug, Default)]
@@ -23,7 +23,7 @@ pub(super) struct Circumstances {
     pub(super) has_fixed_heap: bool,
     /// For each side. Empty for results that were read from files.
     pub(super) trials: Vec<Trials>,
-    /// Disturbances count against the leader. Otherwise every obstacle prevents every verdict.
+    /// Disturbances are weighed against the lead. Otherwise every obstacle prevents every verdict.
     pub(super) weighs_noise: bool,
 }
 
@@ -67,9 +67,8 @@ pub(super) fn find(
             let effect = side.shortfall().map_or(Effect::Bounded, |_| Effect::Void);
             add(effect, format!("{name} had an invalid trial{}", side.mark()));
         }
-        let mut trials = circumstances.trials.get(at).into_iter().flat_map(|side| &side.rounds);
-        if circumstances.weighs_noise && trials.any(|trial| trial.lacks_samples(figure)) {
-            add(Effect::Void, format!("a trial of {name} had too few samples"));
+        if circumstances.trials.get(at).is_some_and(|trials| trials.lacks_samples(figure)) {
+            add(Effect::Void, format!("the trials of {name} had too few samples"));
         }
         if warns(READERS_BEHIND) {
             add(Effect::Void, format!("the readers of {name} fell behind"));
@@ -121,10 +120,13 @@ fn of_unit(unit: &str, sides: &[RunResult], circumstances: &Circumstances) -> Ve
     };
     let void = |reason: &str| vec![Obstacle { reason: reason.into(), effect: Effect::Void }];
     let is_closed_loop = sides.iter().any(|side| side.rates.asked_per_s.is_none());
+    let has_queue = sides.iter().any(RunResult::measures_queueing);
     let mut warnings = sides.iter().flat_map(|side| &side.warnings);
     let has_proxy = warnings.any(|warning| warning.contains(PROXY_COSTS));
     match unit {
-        "us" if is_closed_loop => void("latencies at the maximum rate mostly measure queueing"),
+        "us" if has_queue => void("latencies at the maximum rate mostly measure queueing"),
+        // With one record at a time, even a busy broker has no queue.
+        "us" if is_closed_loop => Vec::new(),
         "us" => sides.iter().enumerate().filter_map(saturated).collect(),
         _ if has_proxy && unit != "records/s" => void(PROXY_COSTS),
         "MiB" if circumstances.has_fixed_heap => {

@@ -33,7 +33,7 @@ pub(crate) fn pool(runs: &[Run]) -> RunResult {
     generator.busiest_core =
         results().filter_map(|result| result.generator.busiest_core).reduce(f64::max);
     generator.blocked_s = results().map(|result| result.generator.blocked_s).sum();
-    RunResult {
+    let mut pooled = RunResult {
         valid: results().all(|result| result.valid),
         invalid: by_round(runs, |result| &result.invalid),
         warnings: by_round(runs, |result| &result.warnings),
@@ -56,7 +56,9 @@ pub(crate) fn pool(runs: &[Run]) -> RunResult {
         produce_curve: curve(&measured.total.produce),
         end_to_end_curve: curve(&measured.total.end_to_end),
         ..first.clone()
-    }
+    };
+    pooled.set_packing(&measured);
+    pooled
 }
 
 fn weighted(runs: &[Run], of: impl Fn(&RunResult) -> f64) -> f64 {
@@ -135,6 +137,7 @@ pub(super) fn measured(runs: &[Run]) -> Measured {
         snapshots: Vec::new(),
         ..first.clone()
     };
+    all.breakdown.requests = runs.iter().map(|(_, measured)| measured.breakdown.requests).sum();
     for (_, measured) in runs {
         all.window += measured.window;
         all.faults += measured.faults;

@@ -24,7 +24,14 @@ const NATIVE_TRIAL: Span = Span(Duration::from_secs(1));
 /// The first warm-up, which does most of the compiling in the least time.
 pub(super) fn flat_out(plan: &Plan, broker: &Contender) -> Result<WarmUp, String> {
     let scenario = closed_loop(&plan.scenario, Span(Duration::ZERO), TRIAL);
-    until_settled(plan, broker, Durability::PageCache, (&scenario, plan.extras), false)
+    let extras = Extras { one_at_a_time: None, ..plan.extras };
+    until_settled(
+        plan,
+        broker,
+        Durability::PageCache,
+        (&scenario, extras),
+        (plan.first_warm_up_max, false),
+    )
 }
 
 /// The warm-up for `load`, without its old records. `first` is the broker's first warm-up.
@@ -37,7 +44,8 @@ pub(super) fn with_load(
 ) -> Result<WarmUp, String> {
     let scenario = Scenario { rate: load.rate, ..closed_loop(load, Span(Duration::ZERO), TRIAL) };
     let has_jit = shows_jit(&first.cpu_us_per_record);
-    let mut warm_up = until_settled(plan, broker, durability, (&scenario, extras), has_jit)?;
+    let mut warm_up =
+        until_settled(plan, broker, durability, (&scenario, extras), (plan.warm_up_max, has_jit))?;
     // At a low rate, the cost of cold code falls too slowly to be seen.
     warm_up.has_settled &= first.has_settled || !load.is_open_loop();
     Ok(warm_up)
@@ -48,10 +56,10 @@ fn until_settled(
     broker: &Contender,
     durability: Durability,
     (scenario, extras): (&Scenario, Extras),
-    has_jit: bool,
+    (longest, has_jit): (Span, bool),
 ) -> Result<WarmUp, String> {
     let (name, mut warm_up) = (&broker.name, WarmUp::new(&broker.name));
-    if plan.warm_up_max.0.is_zero() {
+    if longest.0.is_zero() {
         return Ok(warm_up);
     }
     let activity = format!("warming up {name}");
@@ -66,7 +74,7 @@ fn until_settled(
     let lent: &[u32] = if is_jvm && plan.clusters.is_empty() { &broker.pids } else { &[] };
     let (since, mut costs) = (Stopwatch::start(), Vec::new());
     unpinned(lent, || {
-        while !warm_up.has_settled && since.elapsed() < plan.warm_up_max.0 {
+        while !warm_up.has_settled && since.elapsed() < longest.0 {
             let (job, options) = plan.job(broker, durability, (scenario, extras), &activity);
             let measured =
                 plan.watched(broker, scenario, || broker.fleet.measure(&job, &options))?.measured;

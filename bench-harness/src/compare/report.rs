@@ -21,6 +21,9 @@ pub(crate) struct Report {
     pub(crate) trusted: bool,
     /// The number of nodes of each kind.
     pub(crate) brokers: u16,
+    /// Whether the loads are those of `--production`, which all count for `valid` and `trusted`.
+    #[serde(rename = "production")]
+    pub(crate) is_production: bool,
     pub(crate) defaults: Defaults,
     /// What Kafka's own producer measured with each broker.
     pub(crate) java_producer: Vec<JavaCheck>,
@@ -35,7 +38,17 @@ impl From<Comparison> for Report {
         let levels = comparison.levels.iter().cloned().map(Judged::from).collect();
         let (defaults, java_producer, settling, setup) = Default::default();
         let trusted = comparison.valid;
-        Self { comparison, levels, trusted, brokers: 1, defaults, java_producer, settling, setup }
+        Self {
+            comparison,
+            levels,
+            trusted,
+            brokers: 1,
+            is_production: false,
+            defaults,
+            java_producer,
+            settling,
+            setup,
+        }
     }
 }
 
@@ -52,9 +65,24 @@ impl Report {
         comparison.levels = self.levels.iter().map(|judged| (**judged).clone()).collect();
         let is_whole = stopped.is_none()
             && !self.defaults.shapes.iter().flat_map(Shaped::sides).any(is_faulty);
-        comparison.valid = is_whole && self.levels.iter().all(|level| level.is_usable());
-        self.trusted = is_whole && self.levels.iter().all(Judged::is_trusted);
         comparison.stopped = stopped;
+        self.comparison.valid = is_whole && self.essential().all(|level| level.is_usable());
+        self.trusted = is_whole && self.essential().all(Judged::is_trusted);
+    }
+
+    /// The loads whose invalid results make the comparison invalid.
+    pub(crate) fn essential(&self) -> impl Iterator<Item = &Judged> {
+        let shapes = self.defaults.shapes.iter().filter(|_| self.is_production);
+        self.levels.iter().chain(shapes.filter_map(|shaped| shaped.level.as_ref()))
+    }
+
+    /// The most MB/s that the drives of `target` were seen to write. Brokers that the comparison
+    /// has started share their drives.
+    pub(super) fn proven_megabytes_per_s(&self, target: &str) -> f64 {
+        let (loads, are_shared) = (self.loads(), !self.comparison.placement.brokers.is_empty());
+        let sides = loads.iter().flat_map(|(_, level)| level.usage.iter().zip(&level.sides));
+        let own = sides.filter(|(_, side)| are_shared || side.target == target);
+        own.filter_map(|(usage, _)| usage.drive_megabytes_per_s).fold(0.0, f64::max)
     }
 
     pub(crate) fn to_json(&self) -> serde_json::Value {
@@ -109,12 +137,36 @@ impl Report {
         rows
     }
 
-    /// What qualifies that table.
+    /// What the producers sent and what the JVMs did: a header, and a row for each side of each
+    /// load.
+    pub(crate) fn request_table(&self) -> Vec<[String; 7]> {
+        let header =
+            ["load", "broker", "requests/s", "in a batch", "compiler", "GCs/s", "GC pause"];
+        let mut rows = vec![header.map(str::to_owned)];
+        for (mut title, level) in self.loads() {
+            let sides = level.usage.iter().zip(&level.sides);
+            rows.extend(sides.map(|(it, side)| it.request_row(std::mem::take(&mut title), side)));
+        }
+        rows
+    }
+
+    /// What explains that table.
+    pub(crate) fn request_notes(&self) -> Vec<String> {
+        let note = "the first two figures are the produce requests, and the records in a batch. The \
+             others are of a JVM: the share of its CPUs that its compiler took, which is part of \
+             its CPU time and is near zero once it is warm; the pauses of its garbage collector, \
+             summed over the brokers; and their mean length";
+        vec![note.to_owned()]
+    }
+
+    /// What qualifies the table of how busy everything was.
     pub(crate) fn usage_notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
         for (title, level) in self.loads() {
             let sides = level.usage.iter().zip(&level.sides);
-            let own = sides.filter_map(|(usage, side)| usage.page_cache_note(side));
+            let own = sides.filter_map(|(usage, side)| {
+                usage.page_cache_note(side, self.proven_megabytes_per_s(&side.target))
+            });
             notes.extend(own.map(|note| format!("{title}: {note}")));
         }
         notes.extend(self.settling.sentence().into_iter().chain(self.stalls()));
@@ -150,10 +202,10 @@ impl Report {
         let table = "each row shows the broker's most disturbed trial. The last column is the \
              largest share of time that the trial can have lost, assuming that the broker and the \
              generator always waited for each other";
-        let rule = "a broker is ahead only if it still leads in the worst case. In that case, \
-             the other broker's rate is corrected for the lost time, and its latencies for the \
-             measured delays. The resource use of both is shifted against the leader by the \
-             share of time lost";
+        let rule = "a lead holds in the worst case too if it remains after the other broker's rate \
+             is corrected for the lost time, its latencies for the measured delays, and the \
+             resource use of both is shifted against the leader by the share of time lost. A lead \
+             that does not is withheld if the other broker's trials were the noisier ones";
         let has_rule = self.loads().iter().any(|(_, level)| level.weighs_noise);
         [table].into_iter().chain(has_rule.then_some(rule)).map(str::to_owned).collect()
     }
@@ -169,8 +221,10 @@ impl Report {
         let trials: Vec<Noise> = levels().flat_map(|level| level.noise.concat()).collect();
         let [steal, others, pauses, late, _] = Noise::worst(&trials).cells();
         let host = if levels().any(|level| level.is_noisy) { "noisy" } else { "quiet" };
-        let rule =
-            if is_weighed { ", and each verdict counts this noise against the leader" } else { "" };
+        let rule = match is_weighed {
+            true => ". \"Worst case too\" marks a lead that all of this noise cannot explain",
+            false => "",
+        };
         (!trials.is_empty()).then(|| {
             format!(
                 "the host was {host}: a trial had up to {steal} of CPU steal, {others} of CPU use \

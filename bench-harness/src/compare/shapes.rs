@@ -11,14 +11,14 @@ use super::level::MAXIMUM;
 use super::{Judged, closed_loop};
 use crate::brokers::Fault;
 use crate::result::RunResult;
-use crate::scenario::Scenario;
+use crate::scenario::{CONSUMERS_MAX, PRODUCERS_MAX, Scenario};
 use crate::terminal::{micros, thousands};
 use crate::units::{Rate, Size, Span};
 use crate::workload::{Compression, Keys};
 
 /// The shapes with a fixed rate share it, and these partitions, so that their tails compare.
 const STEADY_RATE: f64 = 10_000.0;
-const STEADY_PARTITIONS: u32 = 12;
+pub(crate) const STEADY_PARTITIONS: u32 = 12;
 
 /// The default `linger.ms` of Kafka 4's producer.
 pub(crate) const JAVA_LINGER: Span = Span(Duration::from_millis(5));
@@ -33,6 +33,20 @@ const PRODUCTION_RATE: f64 = 1_000.0;
 /// partitions. Three Kafka brokers that share one slow core are saturated even at 100 records/s.
 const PRODUCTION_RATE_PER_CPU: f64 = 20.0;
 
+/// The latencies that `--production` shows of a load.
+pub(super) const ALL_LATENCIES: [&str; 6] = [
+    "produce p50",
+    "produce p99",
+    "produce p99.9",
+    "end to end p50",
+    "end to end p99",
+    "end to end p99.9",
+];
+
+/// The default `buffer.memory` of Kafka 4's producer.
+pub(crate) const JAVA_BUFFER: Size = Size(32 << 20);
+
+const KEYED_PARTITIONS: u32 = 48;
 const KEYS: u32 = 10_000;
 const MANY_PRODUCERS: u32 = 200;
 const GROUP_MEMBERS: u32 = 4;
@@ -46,6 +60,10 @@ const HISTORY_BYTES_MAX: u64 = 4 << 30;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, ValueEnum, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Shape {
+    OneAtATime,
+    FanOut,
+    MaximumKeys,
+    Maximum,
     ClientDefaults,
     ManyPartitions,
     NoLinger,
@@ -66,11 +84,11 @@ pub(crate) enum Shape {
 
 /// What the brokers of a comparison allow.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Conditions {
+pub(super) struct Facilities {
     pub(super) are_started_here: bool,
     /// Or more.
     pub(super) has_three_replicas: bool,
-    pub(super) has_tls_listeners: bool,
+    pub(super) has_tls: bool,
     /// Their processes and the generator are on this host.
     pub(super) is_local: bool,
 }
@@ -88,6 +106,11 @@ pub(crate) struct Shaped {
 impl Shape {
     pub(crate) const QUICK: [Self; 4] =
         [Self::ClientDefaults, Self::ManyPartitions, Self::NoLinger, Self::Heavy];
+
+    /// With the steady load, these are the five of `--production`. A JVM's compiler has the most to
+    /// do with small requests, so those come first.
+    pub(crate) const PRODUCTION: [Self; 4] =
+        [Self::OneAtATime, Self::FanOut, Self::MaximumKeys, Self::Maximum];
 
     /// As `--shapes` has it.
     pub(crate) fn name(self) -> String {
@@ -118,7 +141,7 @@ impl Shape {
     pub(super) fn obstacle(
         self,
         scenario: &Scenario,
-        conditions: Conditions,
+        facilities: Facilities,
     ) -> Option<&'static str> {
         if self == Self::Retention && partition_bytes(scenario) < 3 * scenario.retention.0 / 2 {
             return Some(
@@ -126,22 +149,23 @@ impl Shape {
                  --record-size",
             );
         }
-        if self.fault().is_some() && !conditions.are_started_here {
+        if self.fault().is_some() && !facilities.are_started_here {
             return Some(
                 "`compare` does not pause or kill the brokers of a running cluster: stop a broker \
                  yourself during a `run`",
             );
         }
-        if self.uses_tls() && !conditions.has_tls_listeners {
+        if self.uses_tls() && !facilities.has_tls {
             return Some(
-                "name the TLS listeners of your brokers with --cluster and --command-config",
+                "it needs TLS: name the brokers' TLS listeners with --cluster, and give the \
+                 client's TLS settings with --command-config",
             );
         }
         let needs_replicas = self.fault().is_some() || self == Self::QuorumCommit;
-        if needs_replicas && !conditions.has_three_replicas {
+        if needs_replicas && !facilities.has_three_replicas {
             return Some("this load needs --brokers 3 and three replicas");
         }
-        (self == Self::ColdReader && !conditions.is_local).then_some(
+        (self == Self::ColdReader && !facilities.is_local).then_some(
             "this load needs the generator and the broker (Ringlane or Kafka) on this host",
         )
     }
@@ -160,6 +184,9 @@ impl Shape {
         let patience = Span(base.patience.0.max(Duration::from_secs(60)));
         let seconds = base.duration.0.as_secs();
         match self {
+            Self::OneAtATime | Self::FanOut | Self::MaximumKeys | Self::Maximum => {
+                self.of_an_application(Scenario { patience, ..steady }, base, flat_out)
+            }
             // Those of Kafka 4's producer.
             Self::ClientDefaults => {
                 Scenario { batch_size: Size(16 << 10), linger: JAVA_LINGER, ..flat_out.clone() }
@@ -213,9 +240,55 @@ impl Shape {
         }
     }
 
+    /// The loads of `--production` have Java's default producer and groups that commit. Their
+    /// clients are those of one generator thread, times the producers of `base`.
+    fn of_an_application(self, steady: Scenario, base: &Scenario, flat_out: &Scenario) -> Scenario {
+        let partitions = base.partitions.max(steady.partitions);
+        let plain = Scenario {
+            batch_size: Size(16 << 10),
+            linger: JAVA_LINGER,
+            partitions,
+            producers: base.producers,
+            readers: 0,
+            groups: 1,
+            consumers: base.producers.min(partitions).min(CONSUMERS_MAX),
+            ..steady
+        };
+        let keyed = |producers: u32| Scenario {
+            keys: Keys::Uniform(KEYS),
+            partitions: partitions.max(KEYED_PARTITIONS),
+            producers: (base.producers * producers).min(PRODUCERS_MAX),
+            // Full buffers take long to drain after a trial, and one is as good as four.
+            buffer: Size((base.buffer.0 / u64::from(producers)).max(base.record_size.range().1)),
+            ..plain.clone()
+        };
+        let maximum = |load: Scenario| closed_loop(&load, base.warm_up, flat_out.duration);
+        match self {
+            Self::OneAtATime => Scenario {
+                rate: Rate::Max,
+                linger: Span(Duration::ZERO),
+                topics: 1,
+                partitions: 1,
+                producers: 1,
+                consumers: 1,
+                ..plain
+            },
+            // The comparison replaces the rate once it knows what the brokers sustain.
+            Self::FanOut => {
+                Scenario { compression: Compression(Codec::Lz4), groups: 3, ..keyed(2) }
+            }
+            Self::MaximumKeys => maximum(keyed(4)),
+            _ => maximum(plain),
+        }
+    }
+
     pub(super) fn title(self, scenario: &Scenario) -> String {
         let rate = format!("{} records/s", thousands(STEADY_RATE));
         match self {
+            Self::OneAtATime => "one at a time".to_owned(),
+            Self::FanOut => format!("{}, keys, lz4, 3 groups", load_title(scenario)),
+            Self::MaximumKeys => format!("{MAXIMUM}, keys"),
+            Self::Maximum => MAXIMUM.to_owned(),
             Self::ClientDefaults => format!("{MAXIMUM}, Java's defaults"),
             Self::ManyPartitions => format!("{MAXIMUM}, {} partitions", scenario.partition_count()),
             Self::Heavy => load_title(scenario),
@@ -267,7 +340,7 @@ pub(crate) fn table(shapes: &[Shaped]) -> Vec<[String; 7]> {
         for (number, side) in shaped.sides().iter().enumerate() {
             let latency = &side.produce_latency_us;
             // The latencies of a closed loop are those of a queue.
-            let open = |us| side.rates.asked_per_s.map_or_else(|| "–".into(), |_| micros(us));
+            let open = |us| if side.measures_queueing() { "–".into() } else { micros(us) };
             let is_accepted = shaped.level.as_ref().is_some_and(|level| level.accepts(side));
             rows.push([
                 if number == 0 { shaped.title.clone() } else { String::new() },
@@ -295,12 +368,13 @@ impl Shaped {
         self.level.as_ref().map_or(&[], |level| &level.sides)
     }
 
+    pub(super) fn skipped_note(&self) -> Option<String> {
+        self.skipped.as_ref().map(|why| format!("{}: not measured; {why}", self.title))
+    }
+
     /// Why it was not measured, and what qualifies its figures.
     pub(crate) fn notes(&self) -> Vec<String> {
-        let title = &self.title;
-        let mut notes = Vec::from_iter(
-            self.skipped.as_ref().map(|why| format!("{title}: not measured; {why}")),
-        );
+        let (title, mut notes) = (&self.title, Vec::from_iter(self.skipped_note()));
         for side in self.sides() {
             let saturated = side.warnings.iter().find(|warning| warning.contains("saturated"));
             let problems = side.own_problems().chain(saturated);

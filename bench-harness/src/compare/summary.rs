@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use super::{Comparison, Judged, Level, Report, Shaped, ratios, shapes_table};
+use super::{Comparison, Judged, Level, Report, Shaped, ratios, shapes_table, terms};
 use crate::page::date;
 use crate::result::RunResult;
 use crate::terminal::thousands;
@@ -20,7 +20,7 @@ pub fn summary(comparison: &Comparison) -> String {
 /// The text, led by the brokers' defaults.
 pub(crate) fn summary_with(report: &Report) -> String {
     let Report { comparison, defaults, setup, .. } = report;
-    let Some(side) = comparison.levels.first().and_then(|level| level.sides.first()) else {
+    let Some(side) = report.essential().next().and_then(|level| level.sides.first()) else {
         return "Nothing was measured.\n".into();
     };
     let mut text = format!("# {}\n", comparison.targets().join(" beside "));
@@ -59,6 +59,7 @@ pub(crate) fn summary_with(report: &Report) -> String {
         problems(levels, &mut text);
     }
     section("Bottlenecks", &report.usage_table(), &report.usage_notes(), &mut text);
+    section("Requests and JVMs", &report.request_table(), &report.request_notes(), &mut text);
     if let noise @ [_, _, ..] = report.noise_table().as_slice() {
         section("Noise", noise, &report.noise_notes(), &mut text);
     }
@@ -72,6 +73,7 @@ pub(crate) fn summary_with(report: &Report) -> String {
 
 fn headline(report: &Report, text: &mut String) {
     text.extend(report.promises().map(|promises| format!("\n{}.\n", capitalized(&promises))));
+    text.extend(terms(report).iter().map(|line| format!("\n{}.\n", capitalized(line))));
     text.push('\n');
     table(&report.table(), text);
     let paragraph = |note: String| format!("\n{}.\n", capitalized(&note));
@@ -150,7 +152,7 @@ fn whole(level: &Judged, names: &[&str], text: &mut String) {
         names.join(" | "),
         "---|".repeat(names.len()),
     );
-    for ratio in &level.ratios {
+    for ratio in level.shown_ratios() {
         let (first, second) = (ratio.show(ratio.first), ratio.show(ratio.second));
         let figure = &ratio.figure;
         let (ratio, ahead) = (level.ratio_text(figure), level.word(figure));

@@ -29,20 +29,34 @@ pub(super) fn files() -> Vec<Named> {
     generate().expect("fixed parameters, and the kernel's random numbers")
 }
 
-/// The settings of each of `nodes` nodes, whose [`files`] are in `directory`.
-pub(super) fn settings(kind: &Kind, directory: &Path, nodes: u16) -> Vec<String> {
+/// The settings of each of `nodes` nodes, whose [`files`] are in `directory`. With `is_everywhere`
+/// the nodes also use TLS among themselves, and the plaintext listener only shows that they are up.
+pub(super) fn settings(
+    kind: &Kind,
+    directory: &Path,
+    nodes: u16,
+    is_everywhere: bool,
+) -> Vec<String> {
     let [plaintext, controller, tls] = PORTS;
     let mut listeners = format!("PLAINTEXT://127.0.0.1:{plaintext},SSL://127.0.0.1:{tls}");
     if nodes > 1 || *kind == Kind::Kafka {
         listeners += &format!(",CONTROLLER://127.0.0.1:{controller}");
     }
+    let has_peers = is_everywhere && nodes > 1;
+    let between = if has_peers { "SSL" } else { "PLAINTEXT" };
     let mut settings = vec![
         format!("listeners={listeners}"),
-        "listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL"
-            .to_owned(),
+        format!("listener.security.protocol.map=CONTROLLER:{between},PLAINTEXT:PLAINTEXT,SSL:SSL"),
         "ssl.keystore.type=PEM".to_owned(),
         format!("ssl.keystore.location={}", directory.join(KEY_STORE).display()),
     ];
+    if has_peers {
+        settings.extend([
+            "inter.broker.listener.name=SSL".to_owned(),
+            "ssl.truststore.type=PEM".to_owned(),
+            format!("ssl.truststore.location={}", directory.join(TRUST_STORE).display()),
+        ]);
+    }
     if *kind == Kind::Kafka {
         settings.push(format!("advertised.listeners={listeners}"));
     }

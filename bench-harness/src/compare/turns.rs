@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use ringlane_reactor::termination_requested;
 
-use super::kept::Keeper;
+use super::kept::{Keeper, Owner};
 use super::settling::{Settler, Settling};
-use super::shapes::load_title;
+use super::shapes::{ALL_LATENCIES, load_title};
 use super::verdict::needs_more_rounds;
 use super::warm::JVM_WARM_UP_MIN;
-use super::worst_case::{Trials, has_uncertain_lead};
+use super::worst_case::Trials;
 use super::{Contender, Plan, Run, Shape, WarmUp, forecast, preheat, ratios, space};
 use crate::agents::Outcome;
 use crate::brokers::{HostLoad, has_data_in_memory};
@@ -38,6 +38,12 @@ pub(super) struct Series<'a> {
     pub(super) is_default: bool,
 }
 
+impl Series<'_> {
+    fn owner(&self) -> Owner {
+        (self.broker.name.clone(), self.durability)
+    }
+}
+
 /// Why a load is measured.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Purpose {
@@ -57,9 +63,15 @@ pub(super) struct Step {
     pub(super) scenario: Scenario,
     pub(super) rounds: usize,
     pub(super) purpose: Purpose,
+    /// The brokers' latest warm-ups count for this load too.
+    pub(super) is_warm: bool,
 }
 
 impl Step {
+    pub(super) fn new(scenario: Scenario, rounds: usize, purpose: Purpose) -> Self {
+        Self { scenario, rounds, purpose, is_warm: purpose == Purpose::Higher }
+    }
+
     /// The plan's extras, as the load changes them.
     fn extras(&self, plan: &Plan) -> Extras {
         let extras = Extras { sustain: plan.sustain_for(&self.scenario), ..plan.extras };
@@ -70,8 +82,30 @@ impl Step {
             Purpose::Shape(Shape::QuorumCommit) => {
                 Extras { commit: Some(Commit::Quorum), ..extras }
             }
+            Purpose::Shape(Shape::OneAtATime) => {
+                Extras { one_at_a_time: Some(true), sustain: None, ..extras }
+            }
+            // Random bytes would leave lz4 nothing to do.
+            Purpose::Shape(Shape::FanOut) if plan.sample.is_none() => {
+                Extras { random_share: extras.random_share.or(Some(0.5)), ..extras }
+            }
             _ => extras,
         }
+    }
+
+    /// The figures that get further rounds while only their spread prevents a verdict.
+    fn figures(&self, plan: &Plan) -> &'static [&'static str] {
+        match self.scenario.is_open_loop() || self.extras(plan).is_one_at_a_time() {
+            true if plan.is_production => &ALL_LATENCIES,
+            true => &["produce p50", "produce p99"],
+            false => &["acknowledged rate"],
+        }
+    }
+
+    /// Whether a trial can append to the topics of the one before.
+    fn reuses_topics(&self) -> bool {
+        let has_fault = matches!(self.purpose, Purpose::Shape(shape) if shape.fault().is_some());
+        !has_fault && self.scenario.history.0 == 0 && self.scenario.retention.0 == 0
     }
 
     fn title(&self) -> String {
@@ -116,8 +150,7 @@ impl<'a> Turns<'a> {
 
     /// How many CPUs the broker may use, if known.
     pub(super) fn cpus(&self, plan: &Plan) -> Option<usize> {
-        let started = Some(plan.placement.brokers.len()).filter(|count| *count > 0);
-        started.or_else(|| self.hosts.first()?.cpus)
+        plan.broker_cpus().or_else(|| self.hosts.first()?.cpus)
     }
 
     /// The runs, of which there must be one, with their disturbances.
@@ -150,8 +183,8 @@ pub(super) struct Runner<'a> {
     keeper: RefCell<Keeper>,
     /// Set once the host has also disturbed a repeat. Further repeats would fare no better.
     is_host_noisy: Cell<bool>,
-    /// The warm-up for the first rate, by broker and durability. It serves the higher rates too.
-    warm_ups: RefCell<BTreeMap<(String, Durability), WarmUp>>,
+    /// The latest warm-up of each series. That for the first rate serves the higher rates too.
+    warm_ups: RefCell<BTreeMap<Owner, WarmUp>>,
 }
 
 impl<'a> Runner<'a> {
@@ -182,13 +215,17 @@ impl<'a> Runner<'a> {
         records * shortest.midpoint(longest) * self.replicas()
     }
 
-    /// Keeps what a trial of `broker` has written, unless the next trial needs the room.
-    fn keep_or_delete(&self, broker: &Contender, bytes: u64) {
+    /// Keeps what a trial has written, unless the next trial needs the room.
+    fn keep_or_delete(&self, series: Series<'_>, scenario: &Scenario, measured: &Measured) {
         let (mut keeper, mut settler) = (self.keeper.borrow_mut(), self.settler.borrow_mut());
-        if !keeper.collect(bytes) {
+        let bytes = self.stored_bytes(scenario, measured.counts.sent.all);
+        if !keeper.collect(&series.owner(), bytes) {
             settler.add_deleted(bytes);
+        } else if measured.stopped.is_some() || measured.counts.unacknowledged.all > 0 {
+            // A record of this trial may still be appended, and the next one would read it.
+            settler.add_deleted(keeper.delete());
         } else if keeper.has_room_for_a_trial() {
-            keeper.evict_last(&broker.pids);
+            keeper.evict(&series.owner(), &series.broker.pids);
         } else {
             self.plan
                 .detail("deleting the topics of this load's earlier trials to free disk space");
@@ -214,15 +251,15 @@ impl<'a> Runner<'a> {
     }
 
     /// Warms a series up for the load of `step`. `firsts` are the brokers' first warm-ups.
-    fn warm_up(
+    pub(super) fn warm_up(
         &self,
         step: &Step,
         series: Series<'_>,
         firsts: &[WarmUp],
     ) -> Result<WarmUp, String> {
         let Series { broker, durability, .. } = series;
-        let key = (broker.name.clone(), durability);
-        if step.purpose == Purpose::Higher {
+        let key = series.owner();
+        if step.is_warm {
             return Ok(self.warm_ups.borrow()[&key].clone());
         }
         let first = firsts.iter().find(|first| first.target == broker.name);
@@ -299,21 +336,14 @@ impl<'a> Runner<'a> {
         Ok(())
     }
 
-    /// Whether noise alone leaves the verdict on the load's main figure open, after `rounds`.
+    /// Whether only the spread of `rounds` leaves a verdict on the load's main figures open.
     fn deserves_more_rounds(&self, step: &Step, all: &[Turns<'_>], rounds: usize) -> bool {
-        let is_rate = !step.scenario.is_open_loop();
-        let figure = if is_rate { "acknowledged rate" } else { "produce p50" };
         let is_open = |one: &Turns<'_>, other: &Turns<'_>| {
             let results = [one, other].map(|turns| turns.runs.iter().map(|run| &run.0).collect());
+            let varies = |figure: &&str| needs_more_rounds(&ratios::by_round(&results, figure));
             one.series.broker.name < other.series.broker.name
                 && [one, other].iter().all(|turns| !self.is_void(turns))
-                && (needs_more_rounds(&ratios::by_round(&results, figure))
-                    || !self.plan.is_strict
-                        && has_uncertain_lead(
-                            [&one.trials(self.plan), &other.trials(self.plan)],
-                            figure,
-                            is_rate,
-                        ))
+                && step.figures(self.plan).iter().any(varies)
         };
         self.plan.may_add_rounds
             && step.purpose != Purpose::Higher
@@ -355,20 +385,27 @@ impl<'a> Runner<'a> {
         stopped.map_or(Ok(()), |why| Err(format!("{}: {why}", turns.series.broker.name)))
     }
 
-    fn run(
+    /// Runs one trial. Round 0 is a probe, which is part of no result.
+    pub(super) fn run(
         &self,
         step: &Step,
-        Series { broker, durability, .. }: Series<'_>,
+        series: Series<'_>,
         round: usize,
         repeats: usize,
     ) -> Result<(Run, HostLoad), String> {
+        let Series { broker, durability, .. } = series;
         let (plan, rate, target) = (self.plan, step.scenario.rate, &broker.name);
-        let name = format!("{}: {target}, round {round}/{}", step.title(), step.rounds);
+        let name = match round {
+            0 => format!("{}: {target}, probe at {rate}", step.title()),
+            _ => format!("{}: {target}, round {round}/{}", step.title(), step.rounds),
+        };
         plan.progress.show(&name);
         let unsettled = self.settle()?;
         let (job, options) =
             plan.job(broker, durability, (&step.scenario, step.extras(plan)), &name);
-        let options = Options { keeper: self.keeper.borrow().sender(), ..options };
+        let keeper = self.keeper.borrow().sender().filter(|_| step.reuses_topics());
+        let reused = self.keeper.borrow().topics_of(&series.owner());
+        let options = Options { keeper, reused, ..options };
         let outcome =
             plan.watched(broker, &step.scenario, || take(step.purpose, broker, &job, &options))?;
         let host = broker.fleet.broker_host().unwrap_or_else(|| self.host.clone());
@@ -378,10 +415,10 @@ impl<'a> Runner<'a> {
         if let Some(declared) = broker.declared {
             result.durability = declared.to_string();
         }
-        self.keep_or_delete(broker, self.stored_bytes(&step.scenario, measured.counts.sent.all));
+        self.keep_or_delete(series, &step.scenario, &measured);
         plan.progress.complete(step.length(1));
         plan.detail(&format!("{name}, {durability}: {}", trial_in_a_line(&result, &measured)));
-        if matches!(step.purpose, Purpose::Base | Purpose::Higher) {
+        if round > 0 && matches!(step.purpose, Purpose::Base | Purpose::Higher) {
             let folder = format!("round-{round}{}", "-again".repeat(repeats));
             let directory = plan.side(durability, rate, target).join(folder);
             output::write(&directory, output::files(&result, &measured))?;
@@ -423,8 +460,7 @@ fn take(
     };
     // The costs of a process that ends in the turn cannot be read.
     let job = Job { server_pid: None, ..job.clone() };
-    // The partitions of earlier trials would have to fail over, too.
-    let options = Options { other_pids: Vec::new(), keeper: None, ..options.clone() };
+    let options = Options { other_pids: Vec::new(), ..options.clone() };
     measure_through(&job, &options, fault, pid).map(Outcome::local)
 }
 

@@ -2,8 +2,9 @@
 
 use serde::Serialize;
 
-use crate::brokers::HostLoad;
+use crate::brokers::{HostLoad, JvmLoad};
 use crate::result::RunResult;
+use crate::terminal::{micros, thousands};
 use crate::workload::RecordSize;
 
 /// From this share on, a resource is named as the bottleneck.
@@ -11,6 +12,9 @@ const BUSY_SHARE: f64 = 0.85;
 
 /// If the drive wrote less than this share of the records, the page cache absorbed the load.
 const WRITTEN_SHARE_MIN: f64 = 0.9;
+
+/// Any drive is taken to sustain a fixed rate of so many MB/s.
+const DRIVE_MEGABYTES_PER_S_MIN: f64 = 10.0;
 
 /// An acknowledgement that takes this long has met a stall.
 pub(super) const STALL_US: f64 = 100_000.0;
@@ -20,14 +24,18 @@ pub(super) const STALL_US: f64 = 100_000.0;
 pub(crate) struct Usage {
     target: String,
     /// Of the acknowledged values, before compression.
-    megabytes_per_s: f64,
-    broker_cpu_share: Option<f64>,
+    pub(super) megabytes_per_s: f64,
+    /// Of all brokers of the side together.
+    pub(super) broker_cpus: Option<usize>,
+    pub(super) broker_cpu_share: Option<f64>,
     drive_busy_share: Option<f64>,
-    drive_megabytes_per_s: Option<f64>,
+    pub(super) drive_megabytes_per_s: Option<f64>,
     /// Of the busiest interface of a broker's host, in its busier direction.
     network_megabytes_per_s: Option<f64>,
     network_share: Option<f64>,
     generator_cpu_share: Option<f64>,
+    /// The mean of the rounds.
+    pub(super) jvm: Option<JvmLoad>,
     /// At a fixed rate, the seconds in which an acknowledgement took [`STALL_US`] or more.
     pub(super) stalled_seconds: Option<usize>,
 }
@@ -42,7 +50,10 @@ impl Usage {
             (!known.is_empty()).then(|| known.iter().sum::<f64>() / known.len() as f64)
         };
         let cores = side.server.cpu_cores.zip(broker_cpus);
+        let jvms = Vec::from_iter(hosts.iter().filter_map(|load| load.jvm));
         Self {
+            broker_cpus,
+            jvm: JvmLoad::sum(&jvms, jvms.len()),
             target: side.target.clone(),
             megabytes_per_s: side.rates.acknowledged_per_s * shortest.midpoint(longest) as f64
                 / 1e6,
@@ -71,6 +82,25 @@ impl Usage {
         [load, name, format!("{rate:.1}"), cpu, drive, network, generator, self.bottleneck()]
     }
 
+    /// Its cells in the table of requests and JVMs.
+    pub(super) fn request_row(&self, load: String, side: &RunResult) -> [String; 7] {
+        let (packing, jvm) = (side.packing(), self.jvm);
+        let [requests, records, compiler, pauses, pause] = [
+            packing.map(|it| thousands(it.per_s)),
+            packing.map(|it| format!("{:.1}", it.records_per_batch)),
+            self.compiler_share().map(|share| format!("{:.1} %", share * 100.0)),
+            jvm.and_then(|it| it.gc_pauses_per_s).map(|rate| format!("{rate:.2}")),
+            jvm.and_then(|it| it.mean_pause_us()).map(micros),
+        ]
+        .map(|cell| cell.unwrap_or_else(|| "–".into()));
+        [load, self.target.clone(), requests, records, compiler, pauses, pause]
+    }
+
+    /// What the JVMs' compilers took of the brokers' CPUs.
+    pub(super) fn compiler_share(&self) -> Option<f64> {
+        Some(self.jvm?.compiler_cores / self.broker_cpus? as f64)
+    }
+
     fn shares(&self) -> [(&'static str, Option<f64>); 4] {
         [
             ("broker CPU", self.broker_cpu_share),
@@ -86,27 +116,35 @@ impl Usage {
         if names.is_empty() { "none seen".into() } else { names.join(", ") }
     }
 
-    /// Whether the drive is seen to have written too little for the rate to be sustained.
-    pub(super) fn is_burst(&self, side: &RunResult) -> bool {
-        let is_measured = self.drive_megabytes_per_s.is_some();
-        is_measured
-            && side.scenario["compression"] == "none"
-            && self.page_cache_note(side).is_some()
+    /// The MB/s that the drives must write for all replicas. Unknown with compression.
+    fn needed_megabytes_per_s(&self, side: &RunResult) -> Option<f64> {
+        let replicas = side.conditions().map_or(1, |conditions| conditions.replicas.max(1));
+        (side.scenario["compression"] == "none").then_some(self.megabytes_per_s * replicas as f64)
     }
 
-    /// Says so if a closed loop of `side` was too short to reach the drive's limit.
-    pub(super) fn page_cache_note(&self, side: &RunResult) -> Option<String> {
-        if side.rates.asked_per_s.is_some() || side.durability != "page-cache" {
-            return None;
-        }
-        let (target, sent) = (&self.target, self.megabytes_per_s);
-        match self.drive_megabytes_per_s.filter(|_| side.scenario["compression"] == "none") {
-            None => Some(format!("the page cache may have absorbed the load of {target}")),
-            Some(written) if written < WRITTEN_SHARE_MIN * sent => Some(format!(
-                "the page cache absorbed the load of {target}: the drive wrote {written:.0} of \
-                 {sent:.0} MB/s, so a longer run may be slower"
-            )),
-            Some(_) => None,
+    /// Whether the page cache absorbed a rate that the drives are not known to sustain. `proven` is
+    /// the most MB/s that they wrote under any load of the comparison.
+    pub(super) fn is_burst(&self, side: &RunResult, proven: f64) -> bool {
+        let least = side.rates.asked_per_s.map_or(0.0, |_| DRIVE_MEGABYTES_PER_S_MIN);
+        let rates = self.drive_megabytes_per_s.zip(self.needed_megabytes_per_s(side));
+        side.durability == "page-cache"
+            && rates.is_some_and(|(written, needed)| {
+                written.max(proven).max(least) < WRITTEN_SHARE_MIN * needed
+            })
+    }
+
+    /// Says so if a trial of `side` was, or may have been, too short to reach the drive's limit.
+    pub(super) fn page_cache_note(&self, side: &RunResult, proven: f64) -> Option<String> {
+        let target = &self.target;
+        match self.drive_megabytes_per_s.zip(self.needed_megabytes_per_s(side)) {
+            None => (side.measures_queueing() && side.durability == "page-cache")
+                .then(|| format!("the page cache may have absorbed the load of {target}")),
+            Some((written, needed)) => self.is_burst(side, proven).then(|| {
+                format!(
+                    "the page cache absorbed the load of {target}: the drive wrote {written:.0} of \
+                     {needed:.0} MB/s, so a longer run may be slower"
+                )
+            }),
         }
     }
 }
@@ -129,8 +167,30 @@ fn the_bottleneck_and_a_page_cache_that_absorbs_are_named() {
     let saturated = HostLoad { network_share: Some(0.93), ..HostLoad::default() };
     assert_eq!(Usage::of(&side, None, &[saturated]).bottleneck(), "network");
     assert_eq!(with_drive(1e8).bottleneck(), "broker CPU");
-    assert_eq!(with_drive(1e8).page_cache_note(&side), None);
-    let note = with_drive(2e7).page_cache_note(&side).expect("a note");
+    assert_eq!(with_drive(1e8).page_cache_note(&side, 0.0), None);
+    let note = with_drive(2e7).page_cache_note(&side, 0.0).expect("a note");
     assert!(note.contains("wrote 20 of 102 MB/s"), "{note}");
     assert_eq!(Usage::of(&side, None, &[]).bottleneck(), "none seen");
+}
+
+#[test]
+fn a_burst_counts_all_replicas_and_may_have_a_fixed_rate() {
+    use crate::conditions::Conditions;
+    use crate::validity::tests::{result_of, sound};
+
+    let mut measured = sound();
+    measured.breakdown.conditions = Some(Conditions { replicas: 3, ..Conditions::default() });
+    let is_burst = |rate, is_fixed: bool, written_bytes_per_s, proven| {
+        let mut side = RunResult { durability: "page-cache".into(), ..result_of(&measured) };
+        (side.rates.asked_per_s, side.rates.acknowledged_per_s) = (is_fixed.then_some(rate), rate);
+        let host =
+            HostLoad { written_bytes_per_s: Some(written_bytes_per_s), ..HostLoad::default() };
+        Usage::of(&side, None, &[host]).is_burst(&side, proven)
+    };
+    for is_fixed in [false, true] {
+        assert!(is_burst(100_000.0, is_fixed, 2e8, 200.0), "three replicas need 307 MB/s");
+        assert!(!is_burst(100_000.0, is_fixed, 3e8, 300.0));
+        assert!(!is_burst(100_000.0, is_fixed, 0.0, 400.0), "another load has shown that much");
+    }
+    assert!(!is_burst(1_000.0, true, 0.0, 0.0), "any drive writes 3 MB/s");
 }

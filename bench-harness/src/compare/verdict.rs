@@ -75,7 +75,8 @@ pub(super) fn decide(ratio: f64, rounds: &[f64], mut obstacles: Vec<String>) -> 
     }
 }
 
-/// Whether `verdict` still holds with the interval of the worst case.
+/// Whether `verdict` still holds with an interval that gives the benefit of a doubt to the other
+/// broker.
 pub(super) fn survives(verdict: &Verdict, [low, high]: [f64; 2]) -> bool {
     match verdict {
         Verdict::Higher => low > WORST_CASE_MARGIN,
@@ -85,16 +86,13 @@ pub(super) fn survives(verdict: &Verdict, [low, high]: [f64; 2]) -> bool {
     }
 }
 
-/// Whether the lowest or the highest ratio of all records shows a lead that `worst_case`, their
-/// interval, does not yet confirm.
-pub(super) fn may_survive_more_rounds([low, high]: [f64; 2], worst_case: [f64; 2]) -> bool {
-    low > MARGIN && !survives(&Verdict::Higher, worst_case)
-        || high < 1.0 / MARGIN && !survives(&Verdict::Lower, worst_case)
+pub(super) fn geometric_mean(rounds: &[f64]) -> f64 {
+    (rounds.iter().map(|ratio| ratio.ln()).sum::<f64>() / rounds.len() as f64).exp()
 }
 
 /// Whether only the spread of these ratios prevents a verdict, so that more rounds may bring one.
 pub(super) fn needs_more_rounds(rounds: &[f64]) -> bool {
-    let mean = (rounds.iter().map(|ratio| ratio.ln()).sum::<f64>() / rounds.len() as f64).exp();
+    let mean = geometric_mean(rounds);
     rounds.len() >= ROUNDS_MIN
         && mean.is_normal()
         && matches!(decide(mean, rounds, Vec::new()), Verdict::NoConclusion(_))
@@ -178,14 +176,6 @@ mod tests {
         let rounds = [1.02, 0.7, 0.75, 0.72, 0.8, 0.74, 0.71, 0.77];
         assert!(needs_more_rounds(&rounds[..6]));
         assert_eq!(decide(0.77, &rounds, Vec::new()), Verdict::Lower);
-    }
-
-    #[test]
-    fn further_rounds_are_spent_only_on_a_lead_beyond_the_noise() {
-        assert!(may_survive_more_rounds([1.2, 1.6], [0.9, 2.0]));
-        assert!(may_survive_more_rounds([0.6, 0.8], [0.5, 1.1]));
-        assert!(!may_survive_more_rounds([1.0, 1.6], [0.9, 2.0]), "the noise explains it");
-        assert!(!may_survive_more_rounds([1.2, 1.6], [1.1, 2.0]), "it stands already");
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use super::bounds::{Trial, delays};
 use super::noise::Noise;
-use super::verdict::{interval, may_survive_more_rounds};
+use super::verdict::interval;
 use super::{Run, pool};
 use crate::brokers::HostLoad;
 
@@ -10,10 +10,15 @@ use crate::brokers::HostLoad;
 /// for one long delay, it would excuse every tail of either broker.
 const BACKGROUND_SHARE_MAX: f64 = 0.005;
 
+/// A percentile is shown only with so many samples beyond it in each trial, and in all together.
+/// Fewer are one pause of a broker or its host.
+pub(super) const BEYOND_IN_A_TRIAL_MIN: u64 = 10;
+pub(super) const BEYOND_IN_ALL_MIN: u64 = 50;
+
 /// The trials of one broker under one load.
 #[derive(Clone, Debug)]
 pub(super) struct Trials {
-    pub(super) rounds: Vec<Trial>,
+    rounds: Vec<Trial>,
     pooled: Trial,
 }
 
@@ -33,6 +38,18 @@ impl Trials {
             rounds,
             pooled: Trial { result, latencies, delays, noise, worst_untimed, broker_cpus },
         }
+    }
+
+    /// Whether `figure` is a percentile with too few samples beyond it.
+    pub(super) fn lacks_samples(&self, figure: &str) -> bool {
+        let lacks =
+            |trial: &Trial, least| trial.samples_beyond(figure).is_some_and(|it| it < least);
+        lacks(&self.pooled, BEYOND_IN_ALL_MIN)
+            || self.rounds.iter().any(|trial| lacks(trial, BEYOND_IN_A_TRIAL_MIN))
+    }
+
+    pub(super) fn noise(&self) -> Vec<Noise> {
+        self.rounds.iter().map(|trial| trial.noise).collect()
     }
 
     /// The untimed share that each of these trials had, and that thus excuses no other broker.
@@ -87,12 +104,4 @@ pub(super) fn worst_case(sides: [(&Trials, bool); 2], figure: &str, is_rate: boo
         Some(interval(*pooled, rounds)?[end])
     };
     [end(0).unwrap_or(0.0), end(1).unwrap_or(f64::INFINITY)]
-}
-
-/// Whether a broker leads even in the worst case, and only the spread of its rounds hides that.
-pub(super) fn has_uncertain_lead(sides: [&Trials; 2], figure: &str, is_rate: bool) -> bool {
-    let sides = sides.map(|side| (side, false));
-    extreme_ratios(sides, figure, is_rate).is_some_and(|[low, high]| {
-        may_survive_more_rounds([low[0], high[0]], worst_case(sides, figure, is_rate))
-    })
 }

@@ -7,6 +7,8 @@ use std::sync::Arc;
 use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
 
+use super::requests::Requests;
+use crate::conditions::Conditions;
 use crate::percentiles::Latencies;
 
 /// Up to so many partitions are kept apart; above it only their leaders are.
@@ -35,7 +37,7 @@ pub struct Leader {
 }
 
 /// Ringlane's node ids of cores: core + 1 times this, plus the broker's id (docs/reference/protocol.md).
-const CORE_STRIDE: i32 = 1_000_000;
+pub(super) const CORE_STRIDE: i32 = 1_000_000;
 
 impl Leader {
     /// The id of its broker.
@@ -115,19 +117,22 @@ impl Share {
     }
 }
 
-/// The latencies of all of them.
+/// The latencies of all of them, with the cluster that they were measured on.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Breakdown {
     #[serde(with = "crate::serial::shared")]
     layout: Arc<Layout>,
     /// By partition, or by leader where there are too many partitions.
     shares: BTreeMap<usize, Share>,
+    /// An agent of release 0.8.0 sends neither this nor the next.
+    pub(crate) conditions: Option<Conditions>,
+    pub(crate) requests: Option<Requests>,
 }
 
 impl Breakdown {
     /// Nothing yet.
     pub fn new(layout: Arc<Layout>) -> Self {
-        Self { layout, shares: BTreeMap::new() }
+        Self { layout, ..Self::default() }
     }
 
     /// Who led what.
@@ -186,7 +191,7 @@ impl Breakdown {
                 }
             }
         }
-        Self { layout: Arc::new(layout), shares }
+        Self { layout: Arc::new(layout), shares, ..Self::default() }
     }
 
     /// By partition; empty where there are too many.

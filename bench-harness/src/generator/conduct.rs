@@ -170,6 +170,7 @@ async fn measure(
     let mut streams = Streams::default();
     ends.iter_mut().for_each(|end| streams.append(std::mem::take(&mut end.streams)));
     let mut measured = gather(watch.intervals, ends, snapshots);
+    measured.breakdown.conditions = Some(prepared.conditions.clone());
     match watch.remote.filter(|_| job.role.is_some()) {
         // Other generators have the rest of each stream, so the coordinator verifies.
         Some(remote) => remote.set_streams(streams),
@@ -409,6 +410,7 @@ fn gather(intervals: Vec<Interval>, ends: Vec<End>, snapshots: Vec<Snapshot>) ->
         backlog.add(&end.backlog);
         history.add(&end.history);
     }
+    breakdown.requests = Some(ends.iter().map(|end| end.requests).sum());
     Measured {
         started_ms: 0,
         window: Duration::ZERO,

@@ -33,10 +33,8 @@ pub(super) struct Desk {
 
 impl Desk {
     pub(super) fn new(senders: &Rc<Senders>, run: Run, times: SharedTimes) -> Self {
-        let mut placer = Placer::new(&senders.job.scenario, senders.job.client_sets(), run.id);
-        if senders.job.extras.sticky == Some(true) {
-            placer = placer.sticky(senders.job.scenario.batch_size.0);
-        }
+        let placer = Placer::new(&senders.job.scenario, senders.job.client_sets(), run.id);
+        let placer = placer.sticky(senders.job.extras.sticky == Some(true));
         let wall_clock = (senders.reactor.now(), senders.reactor.wall_clock_ms());
         let (senders, unblocked_at) = (senders.clone(), Cell::default());
         Self { senders, run, times, placer, unblocked_at, wall_clock }
@@ -72,7 +70,14 @@ impl Desk {
         value: &mut Vec<u8>,
     ) -> Result<bool, Error> {
         let senders = &self.senders;
-        let (sequence, waiting) = self.write(place, intended, value);
+        let topic = &self.run.topics[place.topic as usize];
+        let producer = &senders.producers[&place.producer];
+        // A value names its stream, so its partition must be known before it is written.
+        let partition = match place.partition {
+            Some(partition) => partition,
+            None => producer.choose_partition(topic, None, place.len_bytes).await?.unsigned_abs(),
+        };
+        let (sequence, waiting) = self.write(place, partition, intended, value);
         let key = place.key.map(key_bytes);
         let record = ProducerRecord {
             key: key.as_ref().map(<[u8; 10]>::as_slice),
@@ -80,10 +85,8 @@ impl Desk {
             timestamp: Some(self.wall_clock_ms()),
             ..ProducerRecord::default()
         };
-        let topic = &self.run.topics[place.topic as usize];
-        let producer = &senders.producers[&place.producer];
         waiting.begin(sequence);
-        let mut sending = pin!(producer.send(topic, Some(place.partition as i32), &record));
+        let mut sending = pin!(producer.send(topic, Some(partition as i32), &record));
         // The clock is read only for a record that waits: a read costs 3 % of a small record.
         let mut waits_since = None;
         let sent = poll_fn(|context| {
@@ -114,8 +117,14 @@ impl Desk {
     }
 
     /// Writes the value; its sequence and where its acknowledgement is waited for.
-    fn write(&self, place: &Place, intended: Instant, value: &mut Vec<u8>) -> (u64, Rc<Waiting>) {
-        let (senders, stream) = (&self.senders, self.placer.stream(place));
+    fn write(
+        &self,
+        place: &Place,
+        partition: u32,
+        intended: Instant,
+        value: &mut Vec<u8>,
+    ) -> (u64, Rc<Waiting>) {
+        let (senders, stream) = (&self.senders, self.placer.stream(place, partition));
         let mut streams = senders.streams.borrow_mut();
         let outgoing = streams.entry(stream).or_insert_with(|| {
             let partition = stream / senders.job.scenario.producers;

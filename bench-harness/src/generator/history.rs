@@ -50,7 +50,7 @@ impl History {
             own.store_in(job, topic).await?;
             for number in 0..job.scenario.history_readers {
                 let topics = std::iter::once(topic.as_str());
-                consumers.extend(assigned(job, reactor, number, topics).await?);
+                consumers.extend(assigned(job, reactor, run, number, topics).await?);
             }
         }
         Ok((own, consumers))

@@ -1,4 +1,4 @@
-//! The topics of a finished run, which its caller deletes later.
+//! The topics of a finished run, which its caller reuses, and deletes later.
 
 use std::io;
 use std::time::Duration;
@@ -15,8 +15,6 @@ pub(crate) struct KeptTopics {
     /// One broker's `host:port`.
     pub(crate) bootstrap: String,
     pub(crate) names: Vec<String>,
-    /// Of all topics together.
-    pub(crate) partitions: u64,
     pub(super) prefix: String,
     pub(super) client: Properties,
     pub(super) timeout: Duration,

@@ -14,11 +14,13 @@ mod outgoing;
 mod plan;
 mod read;
 mod remote;
+mod requests;
 mod send;
 mod setup;
 mod shard_job;
 mod steady_state;
 mod streams;
+mod survey;
 mod tally;
 mod transact;
 mod worker;
@@ -50,6 +52,7 @@ pub use drain::Drain;
 pub(crate) use kept::KeptTopics;
 pub(crate) use plan::{Part, Role, Slot};
 pub(crate) use remote::Remote;
+pub(crate) use requests::Requests;
 pub(crate) use setup::{UNKNOWN_DRIVER, topic_settings};
 pub(crate) use streams::Streams;
 pub use tally::{Counts, Interval, Stage};
@@ -83,6 +86,8 @@ pub struct Options {
     pub other_pids: Vec<u32>,
     /// Receives the topics of a run that was not stopped, which then does not delete them.
     pub(crate) keeper: Option<mpsc::Sender<KeptTopics>>,
+    /// The topics of an earlier run of the same load. This run appends to them, and creates none.
+    pub(crate) reused: Option<KeptTopics>,
 }
 
 /// Returns the addresses in a target: spaces around them and empty places do not count, as in Kafka's clients.

@@ -24,6 +24,8 @@ pub(super) struct Run {
     pub(super) history: Option<String>,
     /// Who leads the partitions of `topics`.
     pub(super) layout: Arc<Layout>,
+    /// By topic and partition, the offset of the run's first record. Empty if the topics are new.
+    pub(super) start_offsets: Vec<Vec<i64>>,
 }
 
 impl Run {
@@ -34,6 +36,14 @@ impl Run {
             topics: (0..topics).map(|number| format!("{}-{number}", name(id))).collect(),
             history: has_history.then(|| format!("{}-history", name(id))),
             layout: Arc::default(),
+            start_offsets: Vec::new(),
+        }
+    }
+
+    pub(super) fn start_offset(&self, topic: &str, partition: i32) -> i64 {
+        match self.start_offsets.is_empty() {
+            true => 0,
+            false => self.start_offsets[self.topic_number(topic)][partition as usize],
         }
     }
 
@@ -154,7 +164,8 @@ pub(super) type SharedTimes = Rc<Cell<Times>>;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Place {
     pub(super) topic: u32,
-    pub(super) partition: u32,
+    /// `None` leaves it to the producer's sticky partitioner.
+    pub(super) partition: Option<u32>,
     pub(super) producer: u32,
     pub(super) key: Option<u32>,
     pub(super) len_bytes: usize,
@@ -170,8 +181,7 @@ pub(super) struct Placer {
     /// 1, or the number of topics if each has its own producers.
     client_sets: u64,
     keys: KeyPicker,
-    /// With sticky partitioning, the records that go to one partition in a row.
-    sticky_records: Option<u64>,
+    is_sticky: bool,
 }
 
 impl Placer {
@@ -184,63 +194,62 @@ impl Placer {
             producers: u64::from(scenario.producers),
             client_sets: u64::from(client_sets),
             keys: KeyPicker::new(scenario.keys),
-            sticky_records: None,
+            is_sticky: false,
         }
     }
 
-    /// Keeps each producer on a partition until it has sent `batch_bytes` there (KIP-794).
-    pub(super) fn sticky(self, batch_bytes: u64) -> Self {
-        let (shortest, longest) = self.record_size.range();
-        let records = batch_bytes.div_ceil(shortest.midpoint(longest)).max(1);
-        Self { sticky_records: Some(records), ..self }
+    /// Leaves the partition of a record without a key to its producer (KIP-794).
+    pub(super) fn sticky(self, is_sticky: bool) -> Self {
+        Self { is_sticky, ..self }
     }
 
-    /// The partition of a record without a key.
-    fn unkeyed_partition(&self, number: u64) -> u64 {
-        let turn = number / self.topics % self.partitions;
-        let Some(records) = self.sticky_records else { return turn };
-        // What its producer has sent to its topic before.
-        let sent =
-            number / (self.topics * self.partitions * self.producers) * self.partitions + turn;
-        let sender = u64::from(self.producer(number)) * self.topics + number % self.topics;
-        let own_seed = Rng::new(self.seed ^ sender).next_u64();
-        Rng::new(own_seed.wrapping_add(sent / records)).below(self.partitions)
+    /// Every producer sends one record in each run of so many.
+    fn period(&self) -> u64 {
+        self.producers * self.client_sets
     }
 
-    /// Who sends the record with this number in the schedule: each producer takes a turn through all partitions.
+    /// Who sends the record with this number in the schedule. Producers alternate, so that each has
+    /// an even schedule of its own, and many slow producers have small batches.
     pub(super) fn producer(&self, number: u64) -> u32 {
-        let in_set = number / (self.topics * self.partitions) % self.producers;
+        let in_set = number / self.client_sets % self.producers;
         (number % self.client_sets * self.producers + in_set) as u32
     }
 
     /// The numbers of the records whose producers are `own`, of which there must be one.
     pub(super) fn numbers(&self, own: impl Fn(u32) -> bool) -> impl Iterator<Item = u64> {
-        // With one set of clients, the producer is the same for a whole turn.
-        let turn = if self.client_sets == 1 { self.topics * self.partitions } else { 1 };
-        let firsts = (0u64..).map(move |number| number * turn);
-        let firsts = firsts.filter(move |first| own(self.producer(*first)));
-        firsts.flat_map(move |first| first..first + turn)
+        let period = self.period();
+        let firsts = Vec::from_iter((0..period).filter(|first| own(self.producer(*first))));
+        let count = firsts.len() as u64;
+        (0u64..).map(move |at| at / count * period + firsts[(at % count) as usize])
     }
 
     /// The rest of it.
     pub(super) fn place(&self, number: u64) -> Place {
         let mut rng = Rng::new(self.seed.wrapping_add(number));
         let key = self.keys.pick(&mut rng);
+        // Each producer goes round its topics and partitions, and each begins at another.
+        let round = self.topics * self.partitions / self.client_sets;
+        let first = number / self.client_sets % self.producers * round / self.producers;
+        let turn = first + number / self.period();
+        let (topic, turn) = match self.client_sets {
+            1 => (turn % self.topics, turn / self.topics),
+            sets => (number % sets, turn),
+        };
         // Kafka's partition of a key: the hash without its sign, modulo the partitions.
         let of_key = |key: u32| u64::from(murmur2(&key_bytes(key)) as u32 & 0x7fff_ffff);
-        let partition =
-            key.map_or_else(|| self.unkeyed_partition(number), |key| of_key(key) % self.partitions);
+        let chosen = key.map(of_key).or((!self.is_sticky).then_some(turn));
         Place {
-            topic: (number % self.topics) as u32,
-            partition: partition as u32,
+            topic: topic as u32,
+            partition: chosen.map(|chosen| (chosen % self.partitions) as u32),
             producer: self.producer(number),
             key,
             len_bytes: self.record_size.pick(&mut rng),
         }
     }
 
-    pub(super) fn stream(&self, place: &Place) -> Stream {
-        let partition = u64::from(place.topic) * self.partitions + u64::from(place.partition);
+    /// The stream of a record that goes to `partition` of its topic.
+    pub(super) fn stream(&self, place: &Place, partition: u32) -> Stream {
+        let partition = u64::from(place.topic) * self.partitions + u64::from(partition);
         let stream = partition * self.producers + u64::from(place.producer) % self.producers;
         Stream::try_from(stream).expect("a scenario's streams have numbers")
     }
@@ -269,6 +278,10 @@ mod tests {
         Placer::new(&Scenario::new(settings).expect("a scenario"), 1, 1)
     }
 
+    fn stream(placer: &Placer, place: &Place) -> Stream {
+        placer.stream(place, place.partition.expect("it is not sticky"))
+    }
+
     #[test]
     fn records_are_dealt_evenly_to_every_stream() {
         let placer = placer("topics = 2\npartitions = 3\nproducers = 2");
@@ -276,7 +289,7 @@ mod tests {
         for number in 0..12 {
             let place = placer.place(number);
             assert_eq!(placer.producer(number), place.producer);
-            streams.insert(placer.stream(&place));
+            streams.insert(stream(&placer, &place));
         }
         assert_eq!(streams, (0..12).collect());
     }
@@ -286,7 +299,7 @@ mod tests {
         let placer = Placer { client_sets: 2, ..placer("topics = 2\nproducers = 3") };
         let places: Vec<Place> = (0..24).map(|number| placer.place(number)).collect();
         assert!(places.iter().all(|place| place.producer / 3 == place.topic));
-        let streams: BTreeSet<_> = places.iter().map(|place| placer.stream(place)).collect();
+        let streams: BTreeSet<_> = places.iter().map(|place| stream(&placer, place)).collect();
         assert_eq!(streams, (0..24).collect());
     }
 
@@ -300,13 +313,9 @@ mod tests {
     }
 
     #[test]
-    fn a_sticky_producer_fills_a_batch_before_it_moves_on() {
-        let placer = placer("topics = 2\npartitions = 5\nproducers = 3").sticky(16 << 10);
-        let places = (0..30_000).map(|number| placer.place(number));
-        let own = places.filter(|place| (place.producer, place.topic) == (1, 1));
-        let partitions: Vec<u32> = own.map(|place| place.partition).collect();
-        assert!(partitions.chunks(16).all(|batch| batch.iter().all(|each| *each == batch[0])));
-        assert_eq!(BTreeSet::from_iter(partitions).len(), 5);
+    fn each_producer_has_an_even_schedule() {
+        let placer = placer("partitions = 1000\nproducers = 100");
+        assert!(placer.numbers(|producer| producer == 7).take(3).eq([7, 107, 207]));
     }
 
     #[test]

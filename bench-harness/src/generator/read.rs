@@ -82,7 +82,7 @@ impl Readers {
         let mut readers = Vec::new();
         for number in 0..scenario.readers {
             let topics = run.topics.iter().map(String::as_str);
-            if let Some(consumer) = assigned(job, reactor, number, topics).await? {
+            if let Some(consumer) = assigned(job, reactor, run, number, topics).await? {
                 readers.push(Reader { number, is_late: number >= at_the_tail, consumer });
             }
         }
@@ -225,11 +225,12 @@ impl Readers {
     }
 }
 
-/// A consumer of this shard's share of the partitions, from their start; none where it has no share. Readers with different
-/// numbers find theirs on different shards.
+/// A consumer of this shard's share of the partitions, from the run's first records; none where it
+/// has no share. Readers with different numbers find theirs on different shards.
 pub(super) async fn assigned<'a>(
     job: &ShardJob,
     reactor: &Reactor,
+    run: &Run,
     number: u32,
     topics: impl Iterator<Item = &'a str>,
 ) -> Result<Option<Consumer>, Error> {
@@ -243,8 +244,9 @@ pub(super) async fn assigned<'a>(
     let mut places = Vec::new();
     for topic in topics {
         client.topic(topic).await?;
-        let place = |&partition| (topic, partition as i32, Position::Offset(0));
-        places.extend(partitions.iter().map(place));
+        let place =
+            |partition| (topic, partition, Position::Offset(run.start_offset(topic, partition)));
+        places.extend(partitions.iter().map(|&partition| place(partition as i32)));
     }
     consumer.assign(places);
     Ok(Some(consumer))

@@ -65,7 +65,7 @@ impl Senders {
             for topic in job.topics_of(number / per_set, &run.topics) {
                 client.topic(topic).await?;
             }
-            let producer = Producer::new(&client, producer_config(&job, run, number));
+            let producer = Producer::like_java(&client, producer_config(&job, run, number));
             if job.scenario.has_transactions() {
                 producer.init_transactions().await?;
             }
@@ -85,6 +85,9 @@ impl Senders {
         let outcome = match self.job.scenario.rate {
             _ if self.producers.is_empty() => Ok(()),
             Rate::PerSecond(rate) => self.send_on_schedule(&desk, &lanes, rate).await,
+            Rate::Max if self.job.extras.is_one_at_a_time() => {
+                self.send_one_at_a_time(&desk, &lanes).await
+            }
             Rate::Max => self.send_flat_out(&desk, &lanes).await,
         };
         if let Err(error) = outcome {
@@ -156,6 +159,22 @@ impl Senders {
             if sent.is_multiple_of(u64::from(TURN_RECORDS)) {
                 self.reactor.yield_now().await;
             }
+        }
+        Ok(())
+    }
+
+    /// The closed loop without a queue: a record is meant to be sent when the last one is
+    /// acknowledged.
+    async fn send_one_at_a_time(&self, desk: &Desk, lanes: &Lanes) -> Result<(), Error> {
+        self.reactor.sleep_until(desk.times.get().start).await;
+        let mut value = Vec::new();
+        for number in desk.placer.numbers(|producer| self.producers.contains_key(&producer)) {
+            let now = self.reactor.now();
+            if now >= desk.times.get().window_end {
+                break;
+            }
+            desk.send(lanes, number, now, now, &mut value).await?;
+            self.producers[&desk.placer.producer(number)].flush().await?;
         }
         Ok(())
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use ringlane_client::groups::GroupOffset;
 use ringlane_client::{Admin, Client, ConfigEntry, ConfigResource, Error, NewTopic, Position};
 use ringlane_reactor::Reactor;
 use ringlane_wire::ApiKey;
@@ -13,6 +14,8 @@ use super::clean_up::{delete_groups, delete_topics, refusal_to_delete};
 use super::kept::KeptTopics;
 use super::plan::Run;
 use super::shard_job::ShardJob;
+use super::survey::{Target, survey};
+use crate::conditions::Conditions;
 use crate::extras::Commit;
 use crate::workload::Durability;
 
@@ -23,6 +26,7 @@ pub(super) struct Prepared {
     pub(super) durability: Option<Durability>,
     /// What carries the input and output of Ringlane's shards, as it says; none where the target is another.
     pub(super) driver: Option<String>,
+    pub(super) conditions: Conditions,
     /// The topics that may exist.
     created: Vec<String>,
     client: Client,
@@ -53,9 +57,10 @@ pub(super) async fn prepare(job: &ShardJob, reactor: &Reactor) -> Result<Prepare
     let admin = Admin::new(&client);
     let has_history = job.scenario.history.0 > 0;
     let id = job.role.and(job.part).map_or_else(|| reactor.random_u64(), |part| part.seed);
-    let run = Run::new(id, &bootstrap, job.scenario.topics, has_history);
-    let mut prepared =
-        Prepared { run, durability: None, driver: None, created: Vec::new(), client, admin };
+    let mut run = Run::new(id, &bootstrap, job.scenario.topics, has_history);
+    job.reused.iter().for_each(|kept| run.topics.clone_from(&kept.names));
+    let (durability, driver, conditions, created) = Default::default();
+    let mut prepared = Prepared { run, durability, driver, conditions, created, client, admin };
     let Err(why) = prepared.set_up(job).await else { return Ok(prepared) };
     match prepared.clean_up(job).await {
         Ok(()) => Err(why),
@@ -170,12 +175,38 @@ fn durability(settings: &[ConfigEntry]) -> Option<Durability> {
 
 impl Prepared {
     async fn set_up(&mut self, job: &ShardJob) -> Result<(), String> {
-        self.driver = driver(&self.identifying_settings(job).await?);
-        if job.owns_topics() {
+        let settings = self.identifying_settings(job).await?;
+        self.driver = driver(&settings);
+        if job.reused.is_some() {
+            let skipped = self.skip_earlier_records(job).await;
+            skipped
+                .map_err(|error| format!("the topics of the last trial are unusable: {error}"))?;
+        } else if job.owns_topics() {
             self.warn_unless_deletable(job).await;
             self.create_topics(job).await?;
         }
-        self.finish(job).await
+        self.finish(job, &settings).await
+    }
+
+    /// Has the readers and the groups begin at the ends of reused topics.
+    async fn skip_earlier_records(&mut self, job: &ShardJob) -> Result<(), Error> {
+        let ends =
+            Vec::from_iter((0..job.scenario.partitions as i32).map(|it| (it, Position::Latest)));
+        for topic in &self.run.topics {
+            let found = self.client.list_offsets(topic, &ends).await?.into_iter();
+            self.run.start_offsets.push(found.map(|at| at.offset).collect());
+        }
+        for group in 0..job.group_count() {
+            let mut offsets = Vec::new();
+            for topic in job.topics_of(group / job.scenario.groups, &self.run.topics) {
+                offsets.extend(ends.iter().map(|&(partition, _)| {
+                    let offset = self.run.start_offset(topic, partition);
+                    GroupOffset { topic: topic.clone(), partition, offset }
+                }));
+            }
+            self.admin.set_group_offsets(&self.run.group(group), &offsets).await?;
+        }
+        Ok(())
     }
 
     /// Deletes a topic that does not exist, which a broker refuses as it would a real one.
@@ -243,13 +274,21 @@ impl Prepared {
         Ok(())
     }
 
-    async fn finish(&mut self, job: &ShardJob) -> Result<(), String> {
+    async fn finish(&mut self, job: &ShardJob, of_broker: &[ConfigEntry]) -> Result<(), String> {
         self.wait_for_leaders(job).await?;
         self.run.layout = Arc::new(self.layout());
         let resource = ConfigResource::Topic(self.run.topics[0].clone());
         check_open_files(job, self.run.layout.leaders.len())?;
         let settings = self.admin.describe_configs(&resource).await;
         self.durability = settings.as_deref().ok().and_then(durability);
+        let target = Target {
+            client: &self.client,
+            is_ringlane: self.is_ringlane(),
+            topic: &self.run.topics[0],
+            topic_settings: settings.as_deref().unwrap_or_default(),
+            broker_settings: of_broker,
+        };
+        self.conditions = survey(target, &job.client).await;
         let asked = job.scenario.durability;
         if asked == Durability::Target || self.durability == Some(asked) {
             return Ok(());
@@ -360,11 +399,10 @@ impl Prepared {
 
     /// Leaves the topics to the job's keeper, if it has one.
     pub(super) fn hand_over_topics(&mut self, job: &ShardJob) {
-        let Some(keeper) = &job.keeper else { return };
+        let Some(keeper) = job.keeper.as_ref().filter(|_| job.reused.is_none()) else { return };
         let kept = KeptTopics {
             bootstrap: self.run.bootstrap.clone(),
             names: self.created.clone(),
-            partitions: self.created.len() as u64 * u64::from(job.scenario.partitions),
             prefix: self.run.prefix(),
             client: job.client.clone(),
             timeout: job.scenario.patience.0,

@@ -29,6 +29,7 @@ pub(super) struct ShardJob {
     pub(super) role: Option<Role>,
     pub(super) open_files_max: u64,
     pub(super) keeper: Option<mpsc::Sender<KeptTopics>>,
+    pub(super) reused: Option<KeptTopics>,
     pub(super) client: Properties,
     dialer: Dialer,
 }
@@ -37,7 +38,7 @@ impl ShardJob {
     /// Loads the keys and credentials that the options name.
     pub(super) async fn new(reactor: &Reactor, job: Job, options: Options) -> io::Result<Self> {
         let Job { target, scenario, sample, server_pid, live, .. } = job;
-        let Options { extras, client, other_pids, keeper } = options;
+        let Options { extras, client, other_pids, keeper, reused } = options;
         let dialer = Dialer::for_client(reactor, &client).await;
         let dialer = dialer.map_err(|error| io::Error::other(error.to_string()))?;
         let sample = sample.or_else(|| extras.payloads(&scenario));
@@ -53,6 +54,7 @@ impl ShardJob {
             role: None,
             open_files_max: u64::MAX,
             keeper,
+            reused,
             client,
             dialer,
         })

@@ -14,6 +14,7 @@ use super::drain::Drain;
 use super::history::History;
 use super::plan::{Run, SharedTimes, Times};
 use super::read::{Connected, Readers};
+use super::requests::Requests;
 use super::send::Senders;
 use super::shard_job::ShardJob;
 use super::streams::Streams;
@@ -72,6 +73,8 @@ pub(super) struct End {
     pub(super) history: Drain,
     /// The share of the measured time for which its thread was on a CPU.
     pub(super) cpu_share: Option<f64>,
+    /// Of the measured time.
+    pub(super) requests: Requests,
     pub(super) first_error: Option<String>,
 }
 
@@ -123,14 +126,14 @@ pub(super) async fn run(
     let sending = senders.clone().send(*run, shared_times.clone());
     let sending = worker.reactor.spawn(Queue::Client, sending);
     let mut ticking = worker.tick(times);
-    let mut measuring = worker.measure_cpu(shared_times.clone());
+    let mut measuring = worker.meter(&senders, shared_times.clone());
     loop {
         match orders.receive().await {
             Order::Measure(times) => {
                 shared_times.set(times);
                 readers.set_times(times);
                 ticking = worker.tick(times);
-                measuring = worker.measure_cpu(shared_times.clone());
+                measuring = worker.meter(&senders, shared_times.clone());
             }
             Order::Extend(times) => {
                 shared_times.set(times);
@@ -143,6 +146,7 @@ pub(super) async fn run(
     }
     drop((sending, reading, remembering, ticking));
     readers.end(connected.members).await;
+    let span = measuring.span(&senders);
     let end = End {
         counts: worker.tally.counts(),
         last: worker.tally.take_interval(),
@@ -153,7 +157,8 @@ pub(super) async fn run(
         breakdown: worker.tally.take_breakdown(),
         backlog: readers.take_backlog(),
         history: history.take_read(),
-        cpu_share: measuring.share(&worker.reactor),
+        cpu_share: span.and_then(|(first, last)| last.cpu_share_since(&first)),
+        requests: span.map(|(first, last)| last.sent.since(first.sent)).unwrap_or_default(),
         first_error: worker.tally.first_error(),
     };
     worker.report(Report::Ended(Box::new(end))).await;
@@ -198,41 +203,54 @@ impl Worker {
         })
     }
 
-    fn measure_cpu(&self, times: SharedTimes) -> CpuMeter {
-        let (reactor, span) = (self.reactor.clone(), Rc::new(Cell::new((None, None))));
-        let of = span.clone();
+    fn meter(&self, senders: &Rc<Senders>, times: SharedTimes) -> Meter {
+        let (reactor, readings) = (self.reactor.clone(), Rc::new(Cell::new((None, None))));
+        let (own, senders) = (readings.clone(), senders.clone());
         let task = self.reactor.spawn(Queue::Client, async move {
             reactor.sleep_until(times.get().window_start).await;
-            let first = cpu_now(&reactor);
-            of.set((first, None));
+            let first = Some(Reading::take(&senders));
+            own.set((first, None));
             while reactor.now() < times.get().window_end {
                 reactor.sleep_until(times.get().window_end).await;
             }
-            of.set((first, cpu_now(&reactor)));
+            own.set((first, Some(Reading::take(&senders))));
         });
-        CpuMeter { span, _task: task }
+        Meter { readings, _task: task }
     }
 }
 
-type CpuAt = Option<(CpuTime, Instant)>;
-
-fn cpu_now(reactor: &Reactor) -> CpuAt {
-    let text = read_to_string("/proc/thread-self/stat".as_ref()).ok()?;
-    Some((cpu_time(&text)?, reactor.now()))
+/// What this thread has used and sent up to one moment.
+#[derive(Clone, Copy)]
+struct Reading {
+    at: Instant,
+    cpu: Option<CpuTime>,
+    sent: Requests,
 }
 
-/// This thread's time on a CPU over the measured time.
-struct CpuMeter {
-    span: Rc<Cell<(CpuAt, CpuAt)>>,
+impl Reading {
+    fn take(senders: &Senders) -> Self {
+        let stat = read_to_string("/proc/thread-self/stat".as_ref()).ok();
+        let (cpu, sent) =
+            (stat.and_then(|it| cpu_time(&it)), Requests::of(senders.producers.values()));
+        Self { at: senders.reactor.now(), cpu, sent }
+    }
+
+    fn cpu_share_since(&self, first: &Self) -> Option<f64> {
+        let (used, span) = (self.cpu?.total() - first.cpu?.total(), self.at - first.at);
+        (!span.is_zero()).then(|| used.div_duration_f64(span))
+    }
+}
+
+/// Takes a reading at each end of the measured time.
+struct Meter {
+    readings: Rc<Cell<(Option<Reading>, Option<Reading>)>>,
     _task: Task<()>,
 }
 
-impl CpuMeter {
-    /// Its share of the time so far; none before the measured time has begun.
-    fn share(&self, reactor: &Reactor) -> Option<f64> {
-        let (first, last) = self.span.get();
-        let ((before, from), (after, to)) = first.zip(last.or_else(|| cpu_now(reactor)))?;
-        let span = (to - from).as_secs_f64();
-        (span > 0.0).then(|| (after.total() - before.total()).as_secs_f64() / span)
+impl Meter {
+    /// The readings around the measured time so far; none before it has begun.
+    fn span(&self, senders: &Senders) -> Option<(Reading, Reading)> {
+        let (first, last) = self.readings.get();
+        Some((first?, last.unwrap_or_else(|| Reading::take(senders))))
     }
 }

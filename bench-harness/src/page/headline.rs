@@ -3,7 +3,7 @@
 use super::bars::{self, Bar, Group};
 use super::text::escape;
 use super::{END_TO_END, PRODUCE, capitalized, curve_chart, curves_above, ladder, shapes};
-use crate::compare::{Defaults, Limit, Report, Shape};
+use crate::compare::{Defaults, Limit, Report, Shape, terms};
 
 /// What the page opens with: the table, and what an acknowledgement means.
 pub(super) fn table(report: &Report) -> String {
@@ -11,6 +11,7 @@ pub(super) fn table(report: &Report) -> String {
         format!("<p class=\"{class}\">{}.</p>\n", escape(&capitalized(sentence)))
     };
     let mut html: String = report.promises().iter().map(|text| paragraph("lead", text)).collect();
+    html.extend(terms(report).iter().map(|line| paragraph("note", line)));
     html.push_str("<table class=\"headline\">\n");
     for (number, row) in report.table().into_iter().enumerate() {
         let tag = if number == 0 { "th" } else { "td" };
@@ -36,8 +37,11 @@ pub(super) fn section(defaults: &Defaults) -> String {
 /// The figures in the page's order, each with the name of its file.
 pub(super) fn figures(defaults: &Defaults) -> Vec<(&'static str, String)> {
     let Some(common) = defaults.common() else { return Vec::new() };
-    let fastest = defaults.flat_out.as_ref().unwrap_or(common);
-    let mut rates = vec![bars::RATE.under_load(fastest)];
+    let maximum = defaults.shape(Shape::Maximum).map(|(_, level)| level);
+    let fastest = defaults.flat_out.as_ref().or(maximum).unwrap_or(common);
+    // The shapes have a bar of their own.
+    let is_shape = defaults.flat_out.is_none() && maximum.is_some();
+    let mut rates = Vec::from_iter((!is_shape).then(|| bars::RATE.under_load(fastest)));
     rates.extend(shapes::flat_out(defaults));
     if !defaults.limits.is_empty() {
         let bar = |limit: &Limit| Bar {

@@ -72,6 +72,7 @@ pub(crate) fn page_with(report: &Report) -> String {
     body.push_str(&conclusions(report));
     body.push_str(&shapes::section(defaults));
     body.push_str(&bottlenecks(report));
+    body.push_str(&requests(report));
     body.push_str(&noise(report));
     body.push_str(&floor::section(report));
     for levels in report.levels.chunk_by(|one, other| one.durability == other.durability) {
@@ -269,7 +270,7 @@ fn problems(report: &Report) -> String {
     if let Some(stopped) = &comparison.stopped {
         items.push(format!("the comparison ended early: {stopped}"));
     }
-    for level in report.levels.iter().filter(|level| !level.is_trusted()) {
+    for level in report.essential().filter(|level| !level.is_trusted()) {
         for side in &level.sides {
             let of = |sentence: &String| {
                 let Level { durability, rate, .. } = &**level;
@@ -309,6 +310,15 @@ fn bottlenecks(report: &Report) -> String {
         format!("<p>The consumers at the maximum rate:</p>\n{}", reading::charts(&level.sides))
     });
     format!("<section>\n<h2>Bottlenecks</h2>\n{table}{}</section>\n", flat_out.unwrap_or_default())
+}
+
+/// What the producers sent, and what the JVMs did.
+fn requests(report: &Report) -> String {
+    if report.loads().is_empty() {
+        return String::new();
+    }
+    let table = shapes::table_with_notes(&report.request_table(), &report.request_notes());
+    format!("<section>\n<h2>Requests and JVMs</h2>\n{table}</section>\n")
 }
 
 /// How the host disturbed each load. Empty if that is not known.
@@ -463,7 +473,7 @@ fn ratios(level: &Judged) -> String {
         escape(&first.target),
         escape(&second.target),
     );
-    for ratio in &level.ratios {
+    for ratio in level.shown_ratios() {
         html.push_str(&format!(
             "<tr><td>{}</td><td>{}</td><td>{}</td><td>{}</td><td>{}</td><td>{}</td></tr>\n",
             escape(&ratio.figure),
@@ -484,7 +494,7 @@ fn facts(report: &Report) -> String {
     rows.push(("placement".into(), comparison.placement.sentence.clone()));
     rows.extend_from_slice(setup);
     let side = comparison.levels.first().and_then(|level| level.sides.first());
-    rows.extend(side.into_iter().flat_map(parts::settings));
+    rows.extend(side.into_iter().flat_map(RunResult::settings));
     for (load, level) in report.loads() {
         let name = format!("measured once more, {load}");
         rows.extend(level.repeated.iter().map(|round| (name.clone(), round.clone())));

@@ -171,16 +171,3 @@ pub(super) fn facts_table(rows: &[(String, String)]) -> String {
         .collect();
     format!("<table class=\"facts\">\n<tbody>\n{rows}</tbody>\n</table>\n")
 }
-
-/// The settings of the scenario, a row each.
-pub(super) fn settings(result: &RunResult) -> Vec<(String, String)> {
-    let settings = result.scenario.as_object().into_iter().flatten();
-    let text = |value: &serde_json::Value| match value.as_str() {
-        Some(text) => text.to_owned(),
-        None => value.to_string(),
-    };
-    settings
-        .filter(|(name, _)| *name != "durability")
-        .map(|(name, value)| (name.clone(), text(value)))
-        .collect()
-}

@@ -18,6 +18,7 @@ pub(crate) fn run_page_with(result: &RunResult, agents: &[AgentReport]) -> Strin
     let results = std::slice::from_ref(result);
     let mut body = format!("<h1>{}</h1>\n", escape(&result.target));
     body.push_str(&introduction(result));
+    body.extend(result.conditions().map(|it| format!("<p>{}.</p>\n", escape(&it.sentence()))));
     body.push_str(&problems(result));
     let mut rows = vec![
         ("produce", &result.produce_latency_us),
@@ -61,6 +62,7 @@ fn figures(result: &RunResult) -> [String; 2] {
 fn introduction(result: &RunResult) -> String {
     let asked = match result.rates.asked_per_s {
         Some(rate) => format!("The requested rate was {} records a second", thousands(rate)),
+        None if !result.measures_queueing() => "Records were sent one at a time".into(),
         None => {
             "Records were sent at the maximum rate (a closed loop, so latencies mostly measure \
              queueing)"
@@ -153,7 +155,8 @@ fn facts(result: &RunResult) -> String {
     used("broker disk writes", server.disk_bytes_per_record, "bytes a record");
     used("broker disk reads", server.disk_read_mib, "MiB");
     used("generator's busiest core in use", result.generator.busiest_core.map(|s| s * 100.0), "%");
-    rows.extend(parts::settings(result));
+    rows.extend(result.packing().map(|packing| ("sent".to_owned(), packing.sentence())));
+    rows.extend(result.settings());
     rows.extend(result.warnings.iter().map(|note| ("note".to_owned(), note.clone())));
     format!(
         "<section>\n<h2>Where and how</h2>\n{}{}<p>Measured with ringlane-bench {}; <code>scenario.toml</code> beside this page \

@@ -1,7 +1,7 @@
 //! The section of a comparison's page with the other loads.
 
 use super::text::escape;
-use super::{PRODUCE, bars, capitalized, curves_above, time_chart};
+use super::{END_TO_END, PRODUCE, bars, capitalized, curve_chart, curves_above, time_chart};
 use crate::compare::{Defaults, Shape, Shaped, shapes_table};
 
 /// Empty without shapes.
@@ -34,18 +34,21 @@ pub(super) fn table_with_notes<const N: usize>(rows: &[[String; N]], notes: &[St
 /// The throughput of the closed loops, for the headline.
 pub(super) fn flat_out(defaults: &Defaults) -> impl Iterator<Item = bars::Group> {
     defaults.shapes.iter().filter_map(|shaped| {
-        let level = shaped.level.as_ref().filter(|level| level.rate == "max")?;
+        let level = shaped.level.as_ref().filter(|level| level.measures_queueing())?;
         let title = capitalized(&shaped.title);
         Some(bars::Group { title, ..bars::RATE.under_load(level) })
     })
 }
 
 fn chart(shaped: &Shaped, defaults: &Defaults) -> Option<String> {
-    let level = shaped.level.as_ref().filter(|level| level.rate != "max")?;
+    let level = shaped.level.as_ref().filter(|level| !level.measures_queueing())?;
     let title = &shaped.title;
     Some(match shaped.shape {
         // The headline has them.
         Shape::NoLinger | Shape::Heavy if defaults.common().is_some() => return None,
+        Shape::OneAtATime | Shape::FanOut => [("Produce", PRODUCE), ("End-to-end", END_TO_END)]
+            .map(|(kind, curve)| curve_chart(&format!("{kind} latency: {title}"), level, curve))
+            .concat(),
         Shape::PausedBroker | Shape::KilledBroker => {
             time_chart(&format!("Produce p99 of each second at {title}"), level)
         }

@@ -1,8 +1,9 @@
 //! The state of each idempotent producer (KIP-98). Its epoch and its last five batches are enough
-//! to recognise a retry and refuse a gap. It is rebuilt from the newest snapshot and the batches
-//! behind it. Transactions are followed here, too.
+//! to recognise a retry and refuse a gap, while the leader stays the same. It is rebuilt from the
+//! newest snapshot and the batches behind it. Transactions are followed here, too.
 
 pub(crate) mod ages;
+mod handover;
 pub(crate) mod pages;
 mod transactions;
 pub(crate) mod verification;
@@ -10,10 +11,11 @@ pub(crate) mod verification;
 use std::collections::{BTreeMap, VecDeque};
 
 use ringlane_batch::{
-    BatchView, EndMarker, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs,
+    BatchView, EndMarker, LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs,
 };
 
 use crate::types::{AbortedTransaction, OpenTransaction, TransactionVersion};
+use handover::{Checksum, HandedOver};
 use pages::Pages;
 use transactions::Transactions;
 use verification::{Pending, Verification, VerificationGuard};
@@ -30,6 +32,8 @@ pub(crate) struct SeenBatch {
     /// Last minus first offset, and sequence.
     pub(crate) offset_delta: i32,
     pub(crate) max_timestamp: TimestampMs,
+    /// `None` if it is known only from a snapshot.
+    pub(crate) checksum: Option<Checksum>,
 }
 
 impl SeenBatch {
@@ -41,6 +45,11 @@ impl SeenBatch {
         let first = i64::from(self.last_sequence.0) - i64::from(self.offset_delta);
         // After i32::MAX comes 0, so a batch may straddle the two.
         Sequence((if first < 0 { first + i64::from(i32::MAX) + 1 } else { first }) as i32)
+    }
+
+    fn has_sequences_of(&self, batch: &BatchView<'_>) -> bool {
+        self.first_sequence() == batch.base_sequence()
+            && self.last_sequence == batch.last_sequence()
     }
 }
 
@@ -69,6 +78,10 @@ pub(crate) struct Producer {
     /// Where the open transaction began.
     pub(crate) transaction_start: Option<Offset>,
     pub(crate) sequence_reuse: SequenceReuse,
+    /// That of its last batch or marker. `NONE` if that is known only from a snapshot.
+    pub(crate) leader_epoch: LeaderEpoch,
+    /// `None` unless the leader has changed recently.
+    pub(crate) handed_over: Option<Box<HandedOver>>,
 }
 
 impl Producer {
@@ -80,6 +93,8 @@ impl Producer {
         coordinator_epoch: -1,
         transaction_start: None,
         sequence_reuse: SequenceReuse::Impossible,
+        leader_epoch: LeaderEpoch::NONE,
+        handed_over: None,
     };
 
     fn last_sequence(&self) -> Sequence {
@@ -300,6 +315,7 @@ impl ProducerState {
             producer.sequence_reuse = SequenceReuse::Impossible;
             producer.epoch = batch.producer_epoch();
         }
+        producer.observe_leader(batch, now_ms);
         producer.last_timestamp = batch.max_timestamp();
         producer.last_seen_ms = now_ms;
         if batch.is_control() {
@@ -333,6 +349,7 @@ impl ProducerState {
             last_offset: batch.last_offset(),
             offset_delta: batch.last_offset_delta(),
             max_timestamp: batch.max_timestamp(),
+            checksum: Some(Checksum::of(batch)),
         });
         assert!(producer.batches.len() <= BATCHES_MAX, "a producer's memory is bounded");
     }
@@ -457,12 +474,8 @@ fn find_duplicate(producer: &Producer, batch: &BatchView<'_>) -> Option<SeenBatc
     if batch.producer_epoch() != producer.epoch {
         return None;
     }
-    let range = (batch.base_sequence(), batch.last_sequence());
-    producer
-        .batches
-        .iter()
-        .find(|seen| (seen.first_sequence(), seen.last_sequence) == range)
-        .copied()
+    let recent = producer.batches.iter().find(|seen| seen.has_sequences_of(batch));
+    recent.or_else(|| producer.handed_over.as_ref()?.original_of(batch)).copied()
 }
 
 /// An idempotent producer, as the log and its snapshots remember it.
@@ -494,6 +507,8 @@ pub(crate) struct LastBatch {
     pub(crate) offset: Option<Offset>,
 }
 
+#[cfg(test)]
+mod handover_tests;
 #[cfg(test)]
 mod tests;
 #[cfg(test)]

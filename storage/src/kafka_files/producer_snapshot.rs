@@ -17,7 +17,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use ringlane_batch::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use ringlane_batch::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 
 use crate::producer_state::ages::append_time;
 use crate::producer_state::{BATCHES_MAX, Producer, ProducerState, SeenBatch, SequenceReuse};
@@ -160,6 +160,7 @@ fn decode_earlier(
         last_offset: Offset(fields.i64()?),
         offset_delta: fields.i32()?,
         max_timestamp: TimestampMs(fields.i64()?),
+        checksum: None,
     };
     let batches = &mut producers
         .get_mut(&id)
@@ -196,8 +197,8 @@ fn decode_producer(
     if !id.is_some() || offset_delta < 0 {
         return Err("the snapshot has an invalid producer entry");
     }
-    let last =
-        SeenBatch { last_sequence, last_offset, offset_delta, max_timestamp: last_timestamp };
+    let (max_timestamp, checksum) = (last_timestamp, None);
+    let last = SeenBatch { last_sequence, last_offset, offset_delta, max_timestamp, checksum };
     let batches: VecDeque<_> = (last_offset >= Offset::ZERO).then_some(last).into_iter().collect();
     let sequence_reuse = match coordinator_epoch {
         // It has had no marker.
@@ -214,6 +215,8 @@ fn decode_producer(
             coordinator_epoch,
             transaction_start,
             sequence_reuse,
+            leader_epoch: LeaderEpoch::NONE,
+            handed_over: None,
         },
     ))
 }

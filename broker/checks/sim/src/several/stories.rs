@@ -51,6 +51,7 @@ mod new_disk_and_killed;
 mod offline_log;
 mod open_ports;
 mod power_cut_everywhere;
+mod producer_is_early;
 mod queues;
 mod quorum_commit;
 mod quorum_is_described;

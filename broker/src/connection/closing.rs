@@ -7,6 +7,7 @@ use ringlane_reactor::race;
 
 use super::Connection;
 use crate::apis::Stage;
+use crate::shard::memory::FirstResponse;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -49,6 +50,17 @@ pub(super) async fn finish_responses(connection: &Connection) {
         }
     };
     race(sent, timed_out).await;
+}
+
+/// Waits briefly for the response to the connection's first request, if that has begun.
+pub(super) async fn finish_first_request(connection: &Connection) {
+    let (reactor, first) = (&connection.shard.reactor, &connection.account.first_response);
+    let deadline = reactor.now() + URGENT_MAX;
+    while matches!(first.get(), FirstResponse::Owed | FirstResponse::Sending)
+        && reactor.now() < deadline
+    {
+        reactor.sleep(POLL_INTERVAL).await;
+    }
 }
 
 /// Returns when the client has its produce responses, has left, or does not read them. No request

@@ -36,7 +36,7 @@ use crate::apis::{self, Answer, Peer, Started};
 use crate::peers::{Link, is_preamble};
 use crate::quota::connection_limits::Refusal;
 use crate::shard::Shard;
-use crate::shard::memory::{Account, Closure, MemoryReservation};
+use crate::shard::memory::{Account, Closure, FirstResponse, MemoryReservation};
 use crate::shard::metrics::Measured;
 use admission::{LOGIN_TIMEOUT, LoginLimits};
 use authentication::{Authentication, Step};
@@ -271,6 +271,9 @@ async fn serve(
         produced_last: Cell::default(),
         refused: RefCell::default(),
     });
+    if inbound.moves > 0 {
+        connection.account.first_response.set(FirstResponse::Sent);
+    }
     let end = match exchange(&connection, inbound).await {
         // Brokers are not bounded as clients are: an overload must not shrink the ISR.
         End::Peer(preamble, link, sasl) => {
@@ -329,6 +332,9 @@ async fn told_to_close(connection: &Connection) -> End {
         return End::Refused(reason);
     }
     let closure = connection.account.closed().await;
+    if closure.is_urgent {
+        Box::pin(closing::finish_first_request(connection)).await;
+    }
     // Some of its batches would be appended without a response. Only a full mailbox prolongs this.
     while connection.is_appending.get() {
         connection.pushed.notified().await;
@@ -545,6 +551,10 @@ async fn begin(connection: &Connection, frame: Bytes) -> Result<(), String> {
     let client = apis::Client { peer: &connection.peer, listener: &connection.listener };
     let now = shard.reactor.coarse_now();
     let measured = shard.metrics.begin(&frame, now);
+    let first_response = &connection.account.first_response;
+    if first_response.get() == FirstResponse::NotRequested && !measured.is_handshake() {
+        first_response.set(FirstResponse::Owed);
+    }
     let sent = measured.is_produce().then(|| connection.count_produce(&frame, now)).flatten();
     if measured.is_produce() {
         held.count_as_produce();

@@ -11,6 +11,7 @@ use ringlane_reactor::Part;
 use super::order::Kind;
 use super::{Connection, Pending};
 use crate::apis::Answer;
+use crate::shard::memory::FirstResponse;
 use crate::shard::metrics::ProduceStage;
 
 /// One send takes responses that are ready until it has this much.
@@ -24,6 +25,9 @@ pub(super) async fn write_responses(connection: Rc<Connection>) {
     loop {
         let parts = next_responses(&connection).await;
         let sent = send(&connection, parts).await;
+        if connection.account.first_response.get() == FirstResponse::Sending {
+            connection.account.first_response.set(FirstResponse::Sent);
+        }
         if let Some(began) = connection.produced_at.take() {
             let (shard, now) = (&connection.shard, connection.shard.reactor.coarse_now());
             shard.metrics.end_stage(ProduceStage::Send, began, now);
@@ -115,6 +119,11 @@ fn take(connection: &Connection, pending: Pending, output: &mut Output) {
     }
     if let Some(count) = connection.in_flight(pending.kind) {
         count.set(count.get() - 1);
+    }
+    let first_response = &connection.account.first_response;
+    if first_response.get() == FirstResponse::Owed && !pending.measured.is_handshake() {
+        let has_response = matches!(answer, Answer::Send(_) | Answer::Buffered);
+        first_response.set(if has_response { FirstResponse::Sending } else { FirstResponse::Sent });
     }
     connection.popped.notify_all();
     match answer {

@@ -24,6 +24,10 @@ use crate::start_error::{StartError, failed};
 /// How long clients stay connected for their last responses while the logs are being closed.
 const CONNECTIONS_WAIT: Duration = Duration::from_secs(3);
 
+/// How long connections that were just accepted may take to get their first response.
+const NEW_CONNECTIONS_WAIT: Duration = Duration::from_secs(1);
+const NEW_CONNECTIONS_POLL: Duration = Duration::from_millis(10);
+
 /// Ready when the broker is to end: it was asked to, or has no log directory to go on with.
 pub(super) async fn requested(shard: &Rc<Shard>) -> Result<(), StartError> {
     let failing = async {
@@ -63,6 +67,7 @@ pub(super) async fn run(
     probes.is_closed.set(true);
     stop_listeners(shard).await;
     tasks::stop(shard, Stop::AfterHandover);
+    serve_new_connections(shard).await;
     let Some(directories) = started.directories else {
         started.controller.stop().await;
         return ended;
@@ -85,6 +90,28 @@ pub(super) async fn run(
     report_counters(shard).await;
     started.controller.stop().await;
     ended.and(directories.close(shard, &in_order).await).and(handed_over)
+}
+
+/// Waits for the first response of each new connection: clients retry only a close after that.
+async fn serve_new_connections(shard: &Rc<Shard>) {
+    let serve = |shard: &Rc<Shard>| {
+        let shard = shard.clone();
+        async move {
+            let (reactor, clients) = (&shard.reactor, &shard.clients);
+            let deadline = reactor.now() + NEW_CONNECTIONS_WAIT;
+            let is_recent = |at| reactor.now() < at + NEW_CONNECTIONS_WAIT;
+            // A connection in its TLS handshake has no account yet.
+            let has_login =
+                || clients.connections.logins.borrow().values().any(|it| is_recent(it.0));
+            while reactor.now() < deadline
+                && (clients.memory.has_new_connection(reactor.now(), NEW_CONNECTIONS_WAIT)
+                    || has_login())
+            {
+                reactor.sleep(NEW_CONNECTIONS_POLL).await;
+            }
+        }
+    };
+    shard.router.call_all(shard, serve).await;
 }
 
 /// Sends the clients to other brokers. A request that waits for a disk would hold up the later

@@ -41,6 +41,16 @@ pub(crate) struct Closure {
     pub(crate) is_urgent: bool,
 }
 
+/// How far a connection is with its first request after ApiVersions and SASL. franz-go takes a
+/// close before that response for a wrong setting, and fails its buffered records.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum FirstResponse {
+    NotRequested,
+    Owed,
+    Sending,
+    Sent,
+}
+
 /// What one connection holds.
 pub(crate) struct Account {
     ledger: Rc<Ledger>,
@@ -56,6 +66,7 @@ pub(crate) struct Account {
     progressed_at: Cell<Instant>,
     /// How many of its produces have begun and have no result yet.
     pub(crate) produces: Cell<usize>,
+    pub(crate) first_response: Cell<FirstResponse>,
     has_left: Cell<bool>,
     closure: Cell<Option<Closure>>,
     closed: Notify,
@@ -125,6 +136,7 @@ impl Ledger {
             stall: RefCell::default(),
             progressed_at: Cell::new(now),
             produces: Cell::new(0),
+            first_response: Cell::new(FirstResponse::NotRequested),
             has_left: Cell::new(false),
             closure: Cell::new(None),
             closed: Notify::new(),
@@ -157,6 +169,24 @@ impl Ledger {
         for account in self.accounts.borrow().values().filter_map(Weak::upgrade) {
             account.close_with(Closure { reason, is_urgent: true });
         }
+    }
+
+    /// Like [`Self::close_all`], but spares the connections that are still in their handshake.
+    pub(crate) fn close_established(&self, reason: &'static str) {
+        for account in self.accounts.borrow().values().filter_map(Weak::upgrade) {
+            if account.first_response.get() != FirstResponse::NotRequested {
+                account.close_with(Closure { reason, is_urgent: true });
+            }
+        }
+    }
+
+    /// Returns whether a connection that has moved within `silence` lacks its first response.
+    pub(crate) fn has_new_connection(&self, now: Instant, silence: Duration) -> bool {
+        self.accounts.borrow().values().filter_map(Weak::upgrade).any(|account| {
+            account.first_response.get() != FirstResponse::Sent
+                && account.stream.borrow().is_some()
+                && now < account.progressed_at.get() + silence
+        })
     }
 
     /// Returns the bytes of the requests and responses that are in memory.

@@ -196,6 +196,12 @@ impl Measured {
     pub(crate) fn is_produce(&self) -> bool {
         self.api == Some(ApiKey::Produce)
     }
+
+    /// Returns whether clients send it before they count a connection as open.
+    pub(crate) fn is_handshake(&self) -> bool {
+        use ApiKey::{ApiVersions, SaslAuthenticate, SaslHandshake};
+        matches!(self.api, Some(ApiVersions | SaslHandshake | SaslAuthenticate))
+    }
 }
 
 /// A step of a produce.

@@ -47,6 +47,7 @@ mod mirrors;
 mod missing_directory;
 mod mistakes;
 mod network_fails;
+mod new_connections;
 mod new_disk_and_killed;
 mod offline_log;
 mod open_ports;

@@ -44,7 +44,6 @@ use tracing::error;
 pub(crate) use self::forwarding::OnFailover;
 use self::replaced_images::ReplacedImages;
 use crate::coordinator::internal_topic;
-use crate::shard::replication::throttles::CopyingCores;
 use crate::shard::{CONTROLLER_SHARD, Shard};
 
 pub(crate) use internal_topics::grow_internal_topics;
@@ -175,15 +174,12 @@ async fn settle_once(shard: &Rc<Shard>, image: Arc<ClusterImage>) -> bool {
         Box::pin(handover::run(shard, &image)).await;
     }
     let places = placing::places(shard, &before, &image, &deltas).await;
-    let copying = copying_cores(shard, &before, &image, &deltas).await;
     let shared = deltas.clone();
     let settle = move |shard: &Rc<Shard>| {
         let (shard, image, places) = (shard.clone(), image.clone(), places.clone());
         let deltas = shared.clone();
         async move {
-            let (shards, now) = (shard.reactor.shard_count(), shard.reactor.now());
-            let (throttles, settings) = (&shard.replication.throttles, shard.settings(&image));
-            throttles.set_rates(&settings, &image, copying, shards, now);
+            shard.replication.throttles.set_rates(&shard.settings(&image), &image);
             logs::settle(&shard, &image, &deltas, &places).await;
             shard.image.settle(image);
             shard.partitions.wait_for_space()
@@ -192,33 +188,6 @@ async fn settle_once(shard: &Rc<Shard>, image: Arc<ClusterImage>) -> bool {
     let is_waiting = shard.router.call_all(shard, settle).await.contains(&true);
     shard.image.note_logs(version);
     is_waiting
-}
-
-/// Counts the cores that divide the replication throttles. That takes a pass over all partitions,
-/// so it returns `None` while no throttle is set, or if the last count still holds.
-async fn copying_cores(
-    shard: &Shard,
-    before: &ClusterImage,
-    image: &Arc<ClusterImage>,
-    deltas: &[TopicDelta],
-) -> Option<CopyingCores> {
-    let is_throttled = |image| {
-        let settings = shard.settings(image);
-        settings.leader_replication_throttled_rate < i64::MAX
-            || settings.follower_replication_throttled_rate < i64::MAX
-    };
-    let own = shard.broker();
-    let has_own_replica = |delta: &TopicDelta| {
-        let mut topics = delta.old.iter().chain(&delta.new);
-        topics.any(|topic| {
-            delta.partitions.iter().filter_map(|at| topic.partition(*at)).any(|it| it.is_on(own))
-        })
-    };
-    if !is_throttled(image) || is_throttled(before) && !deltas.iter().any(has_own_replica) {
-        return None;
-    }
-    let image = image.clone();
-    Some(shard.reactor.offload(image.is_large(), move || CopyingCores::of(&image, own)).await)
 }
 
 /// Gives the controller the command that `build` makes on the controller's shard, changed so that

@@ -26,6 +26,9 @@ pub(crate) struct Pools {
     pub(super) addresses: AddressBook,
     /// The links to followers, which the streams of all shards share.
     pub(super) follower_links: super::replication::follower_links::FollowerLinks,
+    /// The replication throttles of leaders and of followers.
+    pub(super) sent: super::replication::throttles::Throttle,
+    pub(super) received: super::replication::throttles::Throttle,
 }
 
 /// Returns what the connections of each of `shards` may always hold, and what all shards together

@@ -161,6 +161,11 @@ impl Shard {
             logs: LogsState::new(cleaner, pools.relocation, pools.log_buffers),
             replication: ReplicationState {
                 follower_links: pools.follower_links,
+                throttles: replication::throttles::Throttles {
+                    sent: pools.sent,
+                    received: pools.received,
+                    ..Default::default()
+                },
                 ..ReplicationState::default()
             },
             mirrors: mirrors::Mirrors::default(),

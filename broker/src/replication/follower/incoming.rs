@@ -182,7 +182,8 @@ impl Follower {
         let reactor = &self.shard.reactor;
         // Counted first: the append wakes the task that looks at the throttle.
         if self.is_throttled(partition) {
-            self.shard.replication.throttles.received.take(records.len(), reactor.now());
+            let throttle = &self.shard.replication.throttles.received;
+            throttle.take_replicated(records.len(), self.is_in_sync(partition), reactor.now());
         }
         let known = partition.log.log_end().offset().max(partition.log.required_end());
         if !records.is_empty() && position.compacted_end > known {

@@ -185,7 +185,8 @@ impl Feed {
         };
         let read = Read { partition, from, batches, next };
         if is_throttled {
-            throttle.take(read.len(), shard.reactor.now());
+            let is_in_sync = read.partition.is_in_sync(follower);
+            throttle.take_replicated(read.len(), is_in_sync, shard.reactor.now());
         }
         if let Some(throttle) = of_follower {
             throttle.take(read.len(), shard.reactor.now());
@@ -205,7 +206,7 @@ impl Feed {
             return None;
         }
         let rate = rate_of_follower(&shard.image.borrow(), follower);
-        self.follower_throttle.set_rate(rate, 1, shard.reactor.now());
+        self.follower_throttle.set_rate(rate);
         Some(&self.follower_throttle)
     }
 

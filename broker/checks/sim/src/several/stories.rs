@@ -72,6 +72,7 @@ mod secured_listeners;
 mod stale_metadata;
 mod stalled_producer;
 mod streams_groups;
+mod throttles;
 mod tiered;
 mod topic_becomes_durable;
 mod transaction_markers;

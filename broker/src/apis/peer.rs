@@ -140,6 +140,11 @@ impl Software {
         self.name == "ringlane"
     }
 
+    /// Returns whether it is franz-go under its default name.
+    pub(super) fn is_franz_go(&self) -> bool {
+        self.name == "kgo"
+    }
+
     /// Returns whether it is librdkafka or one of its bindings.
     pub(super) fn is_librdkafka(&self) -> bool {
         self.name.contains("rdkafka") || self.name.starts_with("confluent-kafka")

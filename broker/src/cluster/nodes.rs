@@ -176,6 +176,15 @@ impl<'a> Hints<'a> {
         Some(hint)
     }
 
+    /// Names all live nodes, if any was named and `is_needed`. franz-go before 1.21.0 drops the
+    /// nodes that a hint omits. It then has two connections to one, which reorder its batches.
+    pub(crate) fn name_all_if(&mut self, is_needed: impl FnOnce() -> bool) {
+        if !self.nodes.is_empty() && is_needed() {
+            let nodes = all(self.image, self.listener, |_| false);
+            self.nodes = nodes.into_iter().map(|node| (node.id, node)).collect();
+        }
+    }
+
     /// Returns the nodes that were named.
     pub(crate) fn nodes(&self) -> impl Iterator<Item = &Node<'a>> {
         self.nodes.values()

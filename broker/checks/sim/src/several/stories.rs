@@ -32,6 +32,7 @@ mod hung_disk;
 mod internal_topics_grow;
 mod killed_while_it_founds;
 mod last_replica_loses_records;
+mod leader_hints;
 mod leader_is_cut_off;
 mod leader_is_killed;
 mod leadership_checks;

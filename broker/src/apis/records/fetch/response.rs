@@ -112,6 +112,7 @@ fn encode(
             });
         }
     }
+    hints.name_all_if(|| request.peer.software.borrow().is_franz_go());
     let node_endpoints = hints.nodes().map(|node| NodeEndpoint {
         node_id: node.id,
         host: &node.endpoint.host,

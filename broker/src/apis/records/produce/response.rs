@@ -61,6 +61,7 @@ pub(super) fn write(
             w.partition(&response);
         }
     }
+    hints.name_all_if(|| request.peer.software.borrow().is_franz_go());
     let node_endpoints = hints.nodes().map(|node| NodeEndpoint {
         node_id: node.id,
         host: &node.endpoint.host,

@@ -5,6 +5,7 @@
 mod common;
 mod compaction;
 mod damaged_headers;
+mod deferred_space;
 mod disk_failures;
 mod failed_batches;
 mod fast_drive;

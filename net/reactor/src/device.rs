@@ -49,6 +49,7 @@ struct Handle {
     scheduler: Arc<Scheduler>,
     stats: RefCell<DeviceStats>,
     commits: Cell<u32>,
+    syncs: Cell<u32>,
     queue: RefCell<StandingQueue>,
     /// See [`DeviceEstimate::sync_time`].
     sync_time: Cell<Duration>,
@@ -158,6 +159,7 @@ impl Device {
             scheduler,
             stats: RefCell::default(),
             commits: Cell::default(),
+            syncs: Cell::default(),
             queue: RefCell::default(),
             sync_time: Cell::default(),
             unreported: Cell::default(),
@@ -285,6 +287,18 @@ impl Device {
     /// Reports that the syncs of `count` files ran from `began` until now.
     pub fn synced_files(&self, count: u64, began: Instant) {
         self.0.sync_time.set((self.0.reactor.now() - began).div_f64(count.max(1) as f64));
+    }
+
+    /// Reports that clients have waited for `bytes` to be written and synced in their files, from
+    /// `began` until now. Background work yields to such syncs as it does to commits.
+    pub fn synced_bytes(&self, bytes: u64, began: Instant) {
+        let number = self.0.syncs.replace(self.0.syncs.get().wrapping_add(1));
+        let is_sampled = number.is_multiple_of(SAMPLED_ONE_IN) || !self.is_fast();
+        // The time of a small sync is that of the file system's own commit.
+        if is_sampled && bytes > SMALL_COMMIT_BYTES as u64 {
+            let now = self.0.reactor.now();
+            self.0.scheduler.lock().sync_ended(now, bytes, now - began);
+        }
     }
 
     /// Reports that appends have waited for a commit to begin, from `began` until now.

@@ -96,6 +96,10 @@ impl State {
         self.budget.admit_deletion(&self.estimate, now, bytes)
     }
 
+    pub(crate) fn sync_ended(&mut self, now: Instant, bytes: u64, took: Duration) {
+        self.budget.commit_ended(&self.estimate, now, bytes, took);
+    }
+
     pub(crate) fn background_rate(&self) -> u64 {
         self.budget.rate(&self.estimate)
     }
@@ -166,13 +170,12 @@ impl Scheduler {
         if let Some(computed) = computed {
             estimate.weigh(took, computed);
         }
-        let sample = (bytes <= SMALL_COMMIT_BYTES).then_some(took);
-        if let Some(took) = sample {
+        if bytes <= SMALL_COMMIT_BYTES {
             estimate.small_commit_ended(took);
         }
         estimate.appended(now, 0);
         pacing.commit_ended();
-        budget.commit_ended(estimate, now, sample);
+        budget.commit_ended(estimate, now, bytes as u64, took);
         if self.is_fast() != estimate.is_fast() {
             self.is_fast.store(estimate.is_fast(), Ordering::Relaxed);
         }

@@ -3,6 +3,7 @@
 
 #[path = "../common/mod.rs"]
 mod common;
+mod background_budget;
 mod compaction;
 mod damaged_headers;
 mod deferred_space;

@@ -74,7 +74,11 @@ impl Drive {
     }
 }
 
-async fn create(reactor: Reactor, count: i32, follows_device: bool) -> (LogManager, Vec<Log>) {
+pub(crate) async fn create(
+    reactor: Reactor,
+    count: i32,
+    follows_device: bool,
+) -> (LogManager, Vec<Log>) {
     let (mut once, mut io, data) =
         (WriteOnceConfig::default(), IoConfig::default(), Path::new("/"));
     (once.follows_device, once.writer) = (follows_device, SegmentWriter::Adaptive);
@@ -94,7 +98,7 @@ async fn create(reactor: Reactor, count: i32, follows_device: bool) -> (LogManag
 }
 
 /// Returns how long it takes until `batch` is durable.
-async fn commit(log: Log, mut batch: Vec<u8>) -> Duration {
+pub(crate) async fn commit(log: Log, mut batch: Vec<u8>) -> Duration {
     let reactor = Reactor::current();
     let began = reactor.now();
     let appended = log.append(&mut batch, EPOCH, Origin::Client, reactor.wall_clock_ms()).await;

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use super::SMALL_COMMIT_BYTES;
 use super::estimate::Estimate;
 use crate::clock::Instant;
 
@@ -32,6 +33,8 @@ pub(crate) struct Budget {
     pub(crate) deletion_backlog: u64,
     rate: u64,
     active_until: Instant,
+    /// Until then, an interval without a commit may be one in which a commit was held up.
+    commits_until: Instant,
     /// When the I/O that was admitted so far is paid for.
     paid_at: Instant,
     next_deletion: Instant,
@@ -54,6 +57,7 @@ impl Default for Budget {
             deletion_backlog: 0,
             rate: RATE_AT_START,
             active_until: Instant::default(),
+            commits_until: Instant::default(),
             paid_at: Instant::default(),
             next_deletion: Instant::default(),
             deletion_step: Duration::ZERO,
@@ -72,20 +76,24 @@ impl Budget {
         self.rate.max(2 * drive.append_rate())
     }
 
-    /// `sample` is the time of a small commit.
+    /// Judges a group of the journal, or a sync of segments, that `took` so long for `bytes`.
     pub(crate) fn commit_ended(
         &mut self,
         drive: &Estimate,
         now: Instant,
-        sample: Option<Duration>,
+        bytes: u64,
+        took: Duration,
     ) {
-        self.note_activity(now);
-        if let Some(took) = sample {
-            let service = drive.service();
-            let limit = (4 * service).max(service + Duration::from_micros(500));
-            self.interval.commits += 1;
-            self.interval.slow_commits += u32::from(took > limit);
+        let service = drive.service();
+        let mut limit = (4 * service).max(service + Duration::from_micros(500));
+        if bytes > SMALL_COMMIT_BYTES as u64 {
+            // The device may have more bandwidth than it has shown, but this much is no delay yet.
+            limit += time_for(bytes, (drive.bandwidth() as u64).max(RATE_MIN));
         }
+        self.interval.commits += 1;
+        self.interval.slow_commits += u32::from(took > limit);
+        self.commits_until = now + IDLE;
+        self.note_activity(now);
     }
 
     /// Returns when `bytes` may be written.
@@ -132,7 +140,7 @@ impl Budget {
         }
         let ended = std::mem::take(&mut self.interval);
         self.interval.began = now;
-        if ended.has_background {
+        if ended.has_background && (ended.commits > 0 || now >= self.commits_until) {
             let is_disturbing = ended.slow_commits * SLOW_ONE_IN > ended.commits;
             let rate = if is_disturbing { self.rate / 2 } else { self.rate + self.rate / 8 };
             self.rate = rate.clamp(RATE_MIN, RATE_MAX);
@@ -153,7 +161,7 @@ mod tests {
         for _ in 0..3000 {
             now = now + MS;
             drive.appended(now, appended_each_ms);
-            budget.commit_ended(&drive, now, Some(took));
+            budget.commit_ended(&drive, now, 4096, took);
             budget.admit_write(&drive, now, 1);
         }
         (budget, drive, now + MS)
@@ -169,6 +177,24 @@ mod tests {
         assert!(rate_after(MS / 4, 0) > 16 * RATE_AT_START);
         assert_eq!(rate_after(5 * MS, 0), RATE_MIN);
         assert_eq!(rate_after(5 * MS, MIB).div_ceil(MIB), 2000);
+    }
+
+    #[test]
+    fn a_large_commit_is_slow_only_beyond_the_time_of_its_bytes() {
+        for (took_ms, is_slow) in [(10, false), (20, true), (800, true)] {
+            let (mut budget, mut drive, mut now) = <(Budget, Estimate, Instant)>::default();
+            drive.raise(100.0 * MIB as f64);
+            for ms in 0..5000 {
+                now = now + MS;
+                if ms % took_ms == 0 {
+                    budget.commit_ended(&drive, now, MIB, took_ms * MS);
+                }
+                // Appends go on while a commit waits.
+                budget.note_activity(now);
+                budget.admit_write(&drive, now, 1);
+            }
+            assert_eq!(budget.rate(&drive), if is_slow { RATE_MIN } else { RATE_MAX }, "{took_ms}");
+        }
     }
 
     #[test]

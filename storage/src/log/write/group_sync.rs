@@ -70,6 +70,7 @@ impl GroupSync {
                 record.wait_for_io(self.sync_group(written)).await;
                 record.finish("segments", bytes);
                 device.synced_files(count as u64, began);
+                device.synced_bytes(bytes, began);
             }
         }
     }

@@ -4,6 +4,7 @@
 #[path = "../common/mod.rs"]
 mod common;
 mod background_budget;
+mod closed_loop;
 mod compaction;
 mod damaged_headers;
 mod deferred_space;

@@ -12,9 +12,10 @@
 use std::future::ready;
 use std::io;
 use std::rc::Rc;
+use std::time::Duration;
 
 use ringlane_controller::{BrokerId, ClusterImage, ControllerError, Endpoint};
-use ringlane_reactor::{Either, Notify, Queue, Task, join_all, race};
+use ringlane_reactor::{Either, Instant, Notify, Queue, Task, join_all, race};
 use ringlane_sorted::{SortedMap, SortedSet};
 use tracing::{info, warn};
 
@@ -27,13 +28,24 @@ use crate::shard::{CONTROLLER_SHARD, Shard};
 /// A broker and its epoch.
 type Registration = (BrokerId, i64);
 
+/// A broker opens its port when it learns that it is unfenced, which others may learn this much
+/// earlier. Its refusals mean nothing until then, and a suspicion would delay clients' lookups.
+const OPENING_MAX: Duration = Duration::from_secs(1);
+const OPENING_PAUSE: Duration = Duration::from_millis(10);
+
+/// The live registrations, each with the time by which its port is open.
+type Openings = SortedMap<Registration, Instant>;
+
 /// Watches other brokers, on the controller's shard, as long as that lives.
 pub(crate) async fn watch(shard: Rc<Shard>) {
     let liveness = &shard.cluster.liveness;
     let mut probes: SortedMap<Registration, Task<()>> = SortedMap::new();
+    let mut openings =
+        openings_of(&shard.controller().image(), &Openings::new(), Instant::default());
     loop {
         let changed = race(shard.controller().changed(), liveness.peers_changed.notified());
         let image = shard.controller().image();
+        openings = openings_of(&image, &openings, shard.reactor.now() + OPENING_MAX);
         let watched = choose_peers(&shard, &image);
         probes.retain(|registration, _| watched.contains(registration));
         for &(id, epoch) in watched.iter() {
@@ -41,7 +53,8 @@ pub(crate) async fn watch(shard: Rc<Shard>) {
                 continue;
             }
             if let Some(at) = endpoint(&image, &shard.config, id, None) {
-                let probing = probe(shard.clone(), (id, epoch), at.clone());
+                let opens_by = openings.get(&(id, epoch)).copied().unwrap_or_default();
+                let probing = probe(shard.clone(), (id, epoch), at.clone(), opens_by);
                 probes.insert((id, epoch), shard.reactor.spawn(Queue::Controller, probing));
             } else if image.is_live(id) {
                 warn!(
@@ -55,6 +68,12 @@ pub(crate) async fn watch(shard: Rc<Shard>) {
         drop(image);
         changed.await;
     }
+}
+
+/// Returns the live registrations of `image`. Those that are not `known` open by `deadline`.
+fn openings_of(image: &ClusterImage, known: &Openings, deadline: Instant) -> Openings {
+    let live = image.brokers().filter(|it| !it.fenced).map(|it| (it.id, it.epoch));
+    live.map(|it| (it, known.get(&it).copied().unwrap_or(deadline))).collect()
 }
 
 /// Adds the neighbours to the peers, and forgets those that are not wanted or have registered
@@ -142,16 +161,29 @@ fn handle(shard: &Rc<Shard>, (broker, epoch): Registration, event: Event) -> Vec
     actions
 }
 
-async fn probe(shard: Rc<Shard>, peer @ (broker, epoch): Registration, at: Endpoint) {
+async fn probe(
+    shard: Rc<Shard>,
+    peer @ (broker, epoch): Registration,
+    at: Endpoint,
+    mut opens_by: Instant,
+) {
+    // Why the controller has not confirmed the exit. A broker that is starting refuses connections
+    // for a moment, too, so this is logged only if the refusals last.
+    let mut objection = None;
     loop {
         let (event, error) = match connect(&shard, &at, Purpose::Probe, Some(broker)).await {
             Ok(link) => {
                 handle(&shard, peer, Event::Opened);
+                (objection, opens_by) = (None, Instant::default());
                 loop {
                     if let Err(error) = link.next().await {
                         break (Event::Closed, error);
                     }
                 }
+            }
+            Err(error) if is_refusal(&error) && shard.reactor.now() < opens_by => {
+                shard.reactor.sleep(OPENING_PAUSE).await;
+                continue;
             }
             Err(error) if is_refusal(&error) => (Event::Refused, error),
             Err(error) if error.kind() == io::ErrorKind::TimedOut => (Event::TimedOut, error),
@@ -160,15 +192,22 @@ async fn probe(shard: Rc<Shard>, peer @ (broker, epoch): Registration, at: Endpo
         for action in handle(&shard, peer, event) {
             match action {
                 Action::Report { is_overdue } => {
-                    if report(&shard, broker, epoch, is_overdue).await {
+                    if confirm_exit(&shard, broker, epoch, is_overdue).await {
+                        objection = fence(&shard, broker, epoch).await;
                         handle(&shard, peer, Event::Reported);
                     }
                 }
-                Action::Warn if shard.controller().image().is_live(broker) => warn!(
-                    "cannot reach broker {} at {at}: {error}; check that it is running, and check \
-                     its advertised.listeners and the network",
-                    broker.0
-                ),
+                Action::Warn if shard.controller().image().is_live(broker) => {
+                    warn!(
+                        "cannot reach broker {} at {at}: {error}; check that it is running, and \
+                         check its advertised.listeners and the network",
+                        broker.0
+                    );
+                    if let Some(why) = objection.take() {
+                        let broker = broker.0;
+                        warn!(broker, "the controller has not confirmed a broker's exit: {why}");
+                    }
+                }
                 Action::Probe(pause) => shard.reactor.sleep(pause).await,
                 Action::Warn | Action::Suspect | Action::Clear => {}
             }
@@ -192,9 +231,9 @@ async fn publish_suspicion(shard: Rc<Shard>, broker: BrokerId) {
     }
 }
 
-/// Has `broker` fenced, if that is up to this one and a witness agrees. Returns whether no further
-/// report is needed.
-async fn report(shard: &Rc<Shard>, broker: BrokerId, epoch: i64, is_overdue: bool) -> bool {
+/// Returns whether it is up to this broker to have `broker` fenced, and a witness agrees. Also true
+/// if it is fenced already, so that no further report is attempted.
+async fn confirm_exit(shard: &Rc<Shard>, broker: BrokerId, epoch: i64, is_overdue: bool) -> bool {
     let image = shard.controller().image();
     if !image.is_live(broker) {
         return true;
@@ -205,16 +244,13 @@ async fn report(shard: &Rc<Shard>, broker: BrokerId, epoch: i64, is_overdue: boo
     let witnesses = Vec::from_iter(neighbours.working().filter_map(at));
     let is_stopping = image.broker(broker).is_some_and(|it| it.epoch == epoch && it.is_stopping);
     drop(image);
-    if !is_due || !(is_stopping || confirm_refusal(shard, broker, witnesses).await) {
-        return false;
-    }
-    fence(shard, broker, epoch).await;
-    true
+    is_due && (is_stopping || confirm_refusal(shard, broker, witnesses).await)
 }
 
-async fn fence(shard: &Shard, broker: BrokerId, epoch: i64) {
+/// Reports the exit. Returns the controller's reason if it has not confirmed it.
+async fn fence(shard: &Shard, broker: BrokerId, epoch: i64) -> Option<String> {
     if !shard.controller().image().is_live(broker) {
-        return;
+        return None;
     }
     shard.metrics.broker_exits_reported.increment();
     match shard.controller().report_exit(broker, epoch).await {
@@ -222,11 +258,10 @@ async fn fence(shard: &Shard, broker: BrokerId, epoch: i64) {
             broker = broker.0,
             "broker process exited: other brokers take over the leadership of its partitions"
         ),
-        Err(ControllerError::Refused(why) | ControllerError::Unanswered(why)) => {
-            warn!(broker = broker.0, "the controller has not confirmed a broker's exit: {why}");
-        }
+        Err(ControllerError::Refused(why) | ControllerError::Unanswered(why)) => return Some(why),
         Err(error) => warn!(broker = broker.0, "the controller cannot fence a broker: {error}"),
     }
+    None
 }
 
 /// Asks `witnesses` whether they are refused, too. One that hangs does not delay another's yes.

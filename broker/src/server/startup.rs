@@ -107,7 +107,6 @@ async fn take_steps(
     waiting::on_controller(shard, "to report corrupt logs", inventory::withdraw_corrupt(shard))
         .await?;
     directories.begin_writing(shard).await?;
-    begin_serving(shard, listeners).await?;
     if is_cluster {
         disks::recall_damage(shard).await;
     }
@@ -117,6 +116,8 @@ async fn take_steps(
         waiting::on_controller(shard, "to report faults", disks::report_at_startup(shard)).await;
         liveness::ready(shard).await;
     }
+    // Last, as in Kafka: a rolling restart stops the next broker as soon as this port is open.
+    begin_serving(shard, listeners).await?;
     Ok(Started { directories: Some(directories), _held: None, controller })
 }
 

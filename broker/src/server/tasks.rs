@@ -34,7 +34,8 @@ pub(super) enum Stage {
     Listening,
     /// The logs, if the node has any, are recovered and can be opened.
     Recovered,
-    /// The broker serves clients. A node that is only a controller has no such tasks.
+    /// The logs are open, and the broker serves clients as soon as it is unfenced. A node that is
+    /// only a controller has no such tasks.
     Serving,
 }
 

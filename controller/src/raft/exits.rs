@@ -70,11 +70,8 @@ impl Exits {
         if !known.is_stopping
             && (self.stays_connected(broker).await || self.responds(broker, members).await)
         {
-            warn!(
-                broker = broker.0,
-                "a broker was reported to have exited, but is not fenced: \
-                {STILL_RUNS}"
-            );
+            // It may be starting. The reporter warns if it goes on being refused.
+            info!(broker = broker.0, "a broker was reported to have exited, but its node responds");
             return true;
         }
         let mut processes = self.processes.borrow_mut();

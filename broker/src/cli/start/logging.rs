@@ -13,8 +13,10 @@ use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, fmt, reload};
 
-/// `raft_inner` logs an error for each call that a shutdown interrupts. Its callers get that error.
-const DEFAULT_FILTER: &str = "info,openraft=error,openraft::raft::raft_inner=off,glommio=warn";
+/// The modules that are off log an error for each call or heartbeat that a shutdown interrupts. If
+/// Raft has failed instead, its core logs why.
+const DEFAULT_FILTER: &str = "info,openraft=error,openraft::raft::raft_inner=off,\
+    openraft::raft::stream_append=off,openraft::core::heartbeat::worker=off,glommio=warn";
 
 /// Suppresses the lines of a statement that logs too often.
 struct RateLimit(LogOutput);
@@ -83,4 +85,15 @@ pub(super) fn log_to_stderr() -> Result<(LogEnd, LogFilter), String> {
         writing.reload(filter).map_err(|error| error.to_string())
     };
     Ok((last_lines, LogFilter { read: Arc::new(read), write: Arc::new(write) }))
+}
+
+#[test]
+fn the_default_filter_hides_only_the_errors_that_a_clean_stop_causes() {
+    use tracing::{Level, enabled};
+    let subscriber = tracing_subscriber::registry().with(EnvFilter::new(DEFAULT_FILTER));
+    tracing::subscriber::with_default(subscriber, || {
+        assert!(!enabled!(target: "openraft::core::heartbeat::worker", Level::ERROR));
+        assert!(!enabled!(target: "openraft::raft::stream_append", Level::ERROR));
+        assert!(enabled!(target: "openraft::core::raft_core", Level::ERROR));
+    });
 }

@@ -52,6 +52,7 @@ mod new_connections;
 mod new_disk_and_killed;
 mod offline_log;
 mod open_ports;
+mod ordinary_restarts;
 mod power_cut_everywhere;
 mod producer_is_early;
 mod queues;

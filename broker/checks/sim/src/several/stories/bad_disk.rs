@@ -110,6 +110,34 @@ fn a_missing_segment_is_replicated_again() {
 }
 
 #[test]
+fn a_repair_resumes_its_check_of_a_leader_that_has_restarted() {
+    let (mut brokers, leader, follower) = cluster(0, 2);
+    // A fetch returns one segment, so the check takes 100 round trips.
+    put_large(&mut brokers, 194);
+    brokers.stop([follower]);
+    // Its batch cache would serve the whole log in one fetch.
+    brokers.stop([leader]);
+    let lost = format!("/{TOPIC}-0/{:020}.", 198);
+    Backup([].into()).restore_part(&mut brokers, follower, &lost);
+    let hosts = [leader, follower].map(|node| brokers.member(node).host);
+    brokers.simulation.set_round_trip(hosts[0], hosts[1], Duration::from_millis(600));
+    let is_replaced = |brokers: &Brokers| {
+        let files = Backup::take(brokers, follower).0;
+        files.get(&format!("{lost}log")).is_some_and(|bytes| !bytes.is_empty())
+    };
+    // The leader never runs for the 60 s that a whole check takes.
+    let uptime = Duration::from_secs(50);
+    brokers.start();
+    brokers.simulation.run_for(uptime);
+    assert!(!is_replaced(&brokers), "the check has not ended");
+    brokers.crash(leader, CrashKind::Process);
+    brokers.start();
+    brokers.simulation.run_for(uptime);
+    assert!(is_replaced(&brokers), "the check began again");
+    assert_equal_replicas(brokers);
+}
+
+#[test]
 fn damage_that_no_replica_can_repair_stops_no_producer() {
     for seed in SEEDS {
         let (mut brokers, ..) = cluster(seed, 3);

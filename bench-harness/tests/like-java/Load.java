@@ -1,6 +1,7 @@
 // Sends one load for each line of standard input with Apache Kafka's producer and its defaults.
-// A line: topic rate seconds producers linger-ms keys compression. It prints "ready" once the
-// producers have sent a first record, waits for another line, sends the load and prints "done".
+// A line: topic rate seconds producers linger-ms keys compression record-bytes. It prints "ready"
+// once the producers have sent a first record, waits for another line, sends the load and prints
+// "done".
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.util.ArrayList;
@@ -33,14 +34,14 @@ public class Load {
             System.out.println("ready");
             input.readLine();
             send(producers, words[0], Integer.parseInt(words[1]), Integer.parseInt(words[2]),
-                Integer.parseInt(words[5]));
+                Integer.parseInt(words[5]), Integer.parseInt(words[7]));
             producers.forEach(KafkaProducer::close);
             System.out.println("done");
         }
     }
 
     static void send(List<KafkaProducer<byte[], byte[]>> producers, String topic, int rate,
-            int seconds, int keys) throws Exception {
+            int seconds, int keys, int recordBytes) throws Exception {
         var random = new Random(1);
         var sent = new ArrayList<Future<?>>();
         long start = System.nanoTime();
@@ -48,7 +49,7 @@ public class Load {
             long due = start + number * 1_000_000_000L / rate;
             while (System.nanoTime() < due) LockSupport.parkNanos(due - System.nanoTime());
             // Half of a value compresses, as with the generator's --random-share 0.5.
-            byte[] value = new byte[1024];
+            byte[] value = new byte[recordBytes];
             for (int at = 0; at < value.length / 2; at++) value[at] = (byte) random.nextInt();
             byte[] key = keys == 0 ? null : "%010d".formatted(random.nextInt(keys)).getBytes();
             var producer = producers.get(number % producers.size());

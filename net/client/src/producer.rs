@@ -167,9 +167,12 @@ impl Producer {
         Self { shared, _sender: sender }
     }
 
-    /// Like [`Self::new`], for measuring what Java's producer would send. With compression,
-    /// `batch_bytes` bounds an estimate of the compressed batch. Without idempotence, a partition
-    /// still has several batches in flight, so a retry can reorder its records.
+    /// Like [`Self::new`], for measuring what Java's producer would send:
+    ///
+    /// - With compression, `batch_bytes` bounds an estimate of the compressed batch.
+    /// - Each batch takes at least `batch_bytes` of the buffer, and a larger record lingers too.
+    /// - A partition has several batches in flight from the start of a later transaction, and also
+    ///   without idempotence, where a retry can then reorder its records.
     ///
     /// # Panics
     /// As [`Self::new`].

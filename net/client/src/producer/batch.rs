@@ -127,6 +127,9 @@ pub(super) struct Batch {
     /// What a byte of its records counts against the size of a batch: 1, or an estimate of what
     /// compression leaves of it.
     pub(super) weight: f32,
+    /// What it takes of the producer's buffer at least, if it is allocated whole as in Java. Such
+    /// a batch is sized for its first record, which therefore never fills it.
+    pub(super) allocated_bytes: Option<usize>,
     content: Content,
     /// It takes no more records, although it is not sealed yet.
     is_closed: bool,
@@ -160,6 +163,7 @@ impl Batch {
             last_error: None,
             is_in_doubt: false,
             weight: 1.0,
+            allocated_bytes: None,
             is_closed: false,
             codec,
             is_transactional,
@@ -178,7 +182,13 @@ impl Batch {
 
     /// Whether it has no reason to linger.
     pub(super) fn is_full(&self, bytes_max: usize) -> bool {
-        self.is_closed || self.estimated_bytes() >= bytes_max
+        let is_sized_for_it = self.allocated_bytes.is_some() && self.record_count == 1;
+        self.is_closed || self.estimated_bytes() >= bytes_max && !is_sized_for_it
+    }
+
+    /// What it takes of the producer's buffer.
+    pub(super) fn held_bytes(&self) -> usize {
+        self.len_bytes.max(self.allocated_bytes.unwrap_or(0))
     }
 
     pub(super) fn close(&mut self) {
@@ -281,6 +291,7 @@ impl Batch {
                 last_error: self.last_error.clone(),
                 is_in_doubt: self.is_in_doubt,
                 weight: self.weight,
+                allocated_bytes: None,
                 is_closed: true,
                 len_bytes: builder.len_bytes(),
                 content: Content::Open(builder),

@@ -13,7 +13,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_batch::Sequence;
+use ringlane_batch::{ProducerId, Sequence};
 use ringlane_reactor::Instant;
 use ringlane_wire::ErrorCode;
 
@@ -43,6 +43,8 @@ pub(super) struct PartitionQueue {
     /// know the producer and take any first sequence, as Kafka does, so that a second batch could
     /// overtake one that comes back.
     is_identity_known: bool,
+    /// The leader knows this id from an earlier epoch, and so demands sequence 0 in the next.
+    known_id: Option<ProducerId>,
     next_sequence: Sequence,
     /// A batch with a sequence was given up: the broker may wait for that sequence for ever, so what has none yet needs a
     /// new identity.
@@ -118,6 +120,7 @@ impl PartitionQueue {
             retries: 0,
             identity: None,
             is_identity_known: false,
+            known_id: None,
             next_sequence: Sequence(0),
             has_gap: false,
             first_rejected: None,
@@ -188,7 +191,7 @@ impl PartitionQueue {
         assert!(self.in_flight.is_empty(), "no batch of the old identity is on its way");
         assert_ne!(self.identity, Some(identity), "a gap needs a new identity");
         self.identity = Some(identity);
-        self.is_identity_known = false;
+        self.is_identity_known = self.known_id.take() == Some(identity.id);
         self.next_sequence = Sequence(0);
         self.has_gap = false;
         self.first_rejected = None;
@@ -198,10 +201,13 @@ impl PartitionQueue {
         self.identity
     }
 
-    /// Nothing is sent under the identity that it has any more.
-    pub(super) fn forget_identity(&mut self) {
+    /// Nothing is sent under the identity that it has any more. With `trusts_leader`, a later epoch
+    /// of the same id begins with several batches in flight.
+    pub(super) fn forget_identity(&mut self, trusts_leader: bool) {
         assert!(self.is_empty() && self.in_flight.is_empty(), "nothing is on its way");
-        self.identity = None;
+        if let Some(identity) = self.identity.take() {
+            self.known_id = (trusts_leader && self.is_identity_known).then_some(identity.id);
+        }
         self.is_identity_known = false;
         self.has_gap = false;
         self.first_rejected = None;
@@ -257,13 +263,13 @@ impl PartitionQueue {
                 Answered::Acknowledged(batch, offset)
             }
             Err(error) if self.splits_after(&error) && batch.record_count() > 1 => {
-                let before = batch.len_bytes();
+                let before = batch.held_bytes();
                 if is_too_large(&error) {
-                    self.batch_bytes_max = self.batch_bytes_max.min(before / 2);
+                    self.batch_bytes_max = self.batch_bytes_max.min(batch.len_bytes() / 2);
                 }
                 batch.last_error = Some(Rc::new(error));
                 let parts = batch.split();
-                let after = parts.iter().map(Batch::len_bytes).sum();
+                let after = parts.iter().map(Batch::held_bytes).sum();
                 self.returned.extend(parts);
                 Answered::Split { before, after }
             }

@@ -36,6 +36,8 @@ pub(super) struct Shared {
     /// Of a transactional producer.
     pub(super) coordinator: Option<Rc<Coordinator>>,
     pub(super) throttles: RefCell<Option<UserThrottles>>,
+    /// Each task that waits for room in the buffer holds a clone.
+    waiting_for_room: Rc<()>,
 }
 
 /// Batches that go into one request.
@@ -48,7 +50,8 @@ impl Shared {
         let coordinator = id.map(|id| Rc::new(Coordinator::new(client.clone(), id)));
         let state = RefCell::new(State::new(id.map(|_| Transaction::default())));
         let (wake, ended) = (Notify::new(), Notify::new());
-        Self { client, config, state, wake, ended, coordinator, throttles: RefCell::default() }
+        let (throttles, waiting_for_room) = Default::default();
+        Self { client, config, state, wake, ended, coordinator, throttles, waiting_for_room }
     }
 
     /// The highest version in which a transaction's records may be sent.
@@ -66,7 +69,17 @@ impl Shared {
             if self.state.borrow().buffered_bytes() < self.config.buffer_bytes_max {
                 return;
             }
+            let _waiting = self.waiting_for_room.clone();
             ended.await;
+        }
+    }
+
+    /// Whether the buffer is so full that no batch lingers. Java's sender acts only on a record
+    /// that waits for room, and only when something else has woken it.
+    fn is_exhausted(&self, state: &State) -> bool {
+        match state.is_like_java {
+            true => Rc::strong_count(&self.waiting_for_room) > 1,
+            false => state.buffered_bytes() >= self.config.buffer_bytes_max,
         }
     }
 
@@ -166,7 +179,7 @@ fn plan(shared: &Shared, now: Instant) -> Plan {
         in_flight_max: shared.config.in_flight_max,
         idempotent: shared.config.idempotent,
         may_reorder: state.is_like_java && !shared.config.idempotent,
-        flushing: state.flushes > 0 || state.buffered_bytes() >= shared.config.buffer_bytes_max,
+        flushing: state.flushes > 0 || shared.is_exhausted(state),
     };
     let (batch_count, mut lingering) = (state.batch_count, Vec::new());
     for index in state.active.clone() {

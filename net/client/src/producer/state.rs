@@ -25,6 +25,9 @@ use crate::offsets::no_such_partition;
 const RECORD_OVERHEAD_BYTES: usize = 9;
 const RECORD_OVERHEAD_BYTES_MAX: usize = 28;
 
+/// A buffer holds so many allocated batches at least, even if it is smaller than one.
+const BUFFER_BATCHES_MIN: usize = 8;
+
 /// A partition's place in [`State::queues`].
 pub(super) type QueueIndex = usize;
 
@@ -152,6 +155,7 @@ impl State {
         }
         let (batch_bytes, queues) = (shared.config.batch_bytes, &mut self.queues);
         let kept = known.sticky.current().filter(|&index| index < count && is_led(index));
+        let kept = kept.filter(|_| !known.sticky.is_over(batch_bytes, false));
         let kept =
             kept.map(|at| (at, opens_batch(shared, &mut queues[known.first_queue[at]], bytes)));
         let kept = kept.filter(|&(_, opens_batch)| !known.sticky.is_over(batch_bytes, opens_batch));
@@ -201,9 +205,9 @@ impl State {
         let queue = &mut self.queues[index];
         let batch_bytes = queue.batch_bytes(batch_bytes);
         if let Some(last) = queue.last() {
-            let before = last.len_bytes();
+            let before = last.held_bytes();
             if let Some(delivery) = last.append(record, timestamp, batch_bytes) {
-                self.buffered_bytes += last.len_bytes() - before;
+                self.buffered_bytes += last.held_bytes() - before;
                 return (delivery, last.is_full(batch_bytes));
             }
         }
@@ -227,8 +231,11 @@ impl State {
         let queue = &mut self.queues[index];
         let batch = queue.push(|number| Batch::new(number, partition as i32, form, now));
         batch.weight = known.weight();
+        let ProducerConfig { batch_bytes, buffer_bytes_max, .. } = shared.config;
+        let allocated = batch_bytes.min(buffer_bytes_max / BUFFER_BATCHES_MIN);
+        batch.allocated_bytes = self.is_like_java.then_some(allocated);
         let delivery = fill(batch);
-        self.buffered_bytes += batch.len_bytes();
+        self.buffered_bytes += batch.held_bytes();
         self.batch_count += 1;
         self.active.insert(index);
         delivery
@@ -275,9 +282,9 @@ impl State {
     /// The end of a batch.
     pub(super) fn end(&mut self, batch: Batch, end: Result<i64, Error>) {
         assert!(self.batch_count > 0, "a batch ends once");
-        assert!(self.buffered_bytes >= batch.len_bytes(), "what ends was counted");
+        assert!(self.buffered_bytes >= batch.held_bytes(), "what ends was counted");
         self.batch_count -= 1;
-        self.buffered_bytes -= batch.len_bytes();
+        self.buffered_bytes -= batch.held_bytes();
         if let Err(error) = &end {
             self.first_error.get_or_insert_with(|| error.clone());
             let transaction = self.transaction.as_mut();
@@ -380,7 +387,7 @@ impl State {
     /// Every partition produces as `identity` from now on, from sequence 0; nothing is on its way.
     pub(super) fn become_identity(&mut self, identity: Identity) {
         assert_eq!(self.batch_count, 0, "nothing is on its way under the identity before");
-        self.queues.iter_mut().for_each(PartitionQueue::forget_identity);
+        self.queues.iter_mut().for_each(|queue| queue.forget_identity(self.is_like_java));
         self.identity = Some(identity);
     }
 

@@ -74,3 +74,19 @@ fn the_size_of_a_batch_is_that_after_compression() {
     let [first, late] = [0, sent.batches.len() - 2].map(|at| sent.batches[at]);
     assert!(first == 15 && (26..=30).contains(&late), "{:?}", sent.batches);
 }
+
+#[test]
+fn each_batch_takes_its_whole_size_of_the_buffer() {
+    let (mut simulation, _, host, config) = world(1, &Shared::default());
+    let held = simulation.block_on(host, move |reactor| async move {
+        let client = Client::connect(&reactor, config).await.expect("a broker");
+        let producer = Producer::like_java(&client, ProducerConfig::default());
+        for partition in [0, 1, 1] {
+            producer.send(TOPIC, Some(partition), &Default::default()).await.expect("a topic");
+        }
+        let before = producer.buffered_bytes();
+        producer.flush().await.expect("stored");
+        [before, producer.buffered_bytes()]
+    });
+    assert_eq!(held, [2 * ProducerConfig::default().batch_bytes, 0]);
+}

@@ -145,7 +145,7 @@ pub(super) struct Compare {
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..=1000))]
     rounds: Option<u16>,
     /// The time after which no higher rate is tried and no trial is repeated [default: 1h, quick:
-    /// 20min, production: 33min]
+    /// 20min, production: 30min]
     #[arg(long, value_name = "TIME")]
     within: Option<Span>,
     /// Print the contents of `compare.json` on standard output, instead of a table.
@@ -169,7 +169,7 @@ pub(super) struct Compare {
 /// How long a comparison may take.
 const WITHIN: Span = Span(Duration::from_secs(60 * 60));
 const QUICK_WITHIN: Span = Span(Duration::from_secs(20 * 60));
-const PRODUCTION_WITHIN: Span = Span(Duration::from_secs(33 * 60));
+const PRODUCTION_WITHIN: Span = Span(Duration::from_secs(30 * 60));
 
 /// How long each broker may take to get warm.
 const WARM_UP_MAX: Span = Span(Duration::from_secs(10 * 60));

@@ -135,7 +135,7 @@ fn figures(level: &Judged, rounds: usize) -> String {
         }
         sides => sides.iter().for_each(|side| row(["", &side.target, "", "", ""])),
     }
-    for (figure, value) in level.figures_alone() {
+    for (figure, value) in level.shown_figures() {
         row([&figure, &value, "", "", ""]);
     }
     for ratio in level.shown_ratios() {

@@ -56,7 +56,8 @@ pub(super) fn run(runner: &Runner, report: &mut Report) -> Result<(), String> {
                 output::write(&plan.out, vec![plan.scenario_file(&step.scenario)])?;
             }
             measure(runner, &step, series.iter().copied(), report)?;
-            report.defaults.levels.iter_mut().for_each(|it| it.rate_sentence = sentence.clone());
+            let levels = report.defaults.levels.iter_mut().chain(&mut report.levels);
+            levels.for_each(|level| level.rate_sentence = sentence.clone());
         }
         None => climb(runner, &series, report)?,
     }
@@ -180,7 +181,7 @@ fn measure_shape(
     let is_steady = shape == Shape::Steady && outcome.is_ok();
     if is_steady && plan.checks_java_producer {
         for (ours, turns) in shaped.sides().iter().zip(&all) {
-            runner.settle()?;
+            runner.settle().map_err(|error| error.to_string())?;
             plan.progress.announce(&format!("Kafka's Java producer with {}", ours.target));
             let broker = (turns.series.broker, turns.series.durability);
             let (load, cpus) = ((&step.scenario, plan.extras.replicas), &plan.placement.generator);

@@ -26,8 +26,6 @@ pub(super) struct Finding {
     verdict: &'static str,
     /// The second grade: whether the verdict also holds in the worst case.
     pub(super) holds_in_worst_case: bool,
-    /// False for a percentile with too few samples beyond it, which people are not shown.
-    pub(super) has_samples: bool,
     /// The broker that is ahead.
     pub(super) ahead: Option<String>,
     /// Why there is no conclusion.
@@ -84,7 +82,6 @@ impl Finding {
         if !doubts.is_empty() {
             verdict = Verdict::NoConclusion(doubts);
         }
-        let has_samples = !trials.iter().any(|side| side.lacks_samples(&figure));
         let ahead = leader(&verdict).map(name);
         let warming_up = (0..2).filter(|&side| is_warming[side]).map(name).collect();
         let (verdict, reasons) = match verdict {
@@ -99,7 +96,6 @@ impl Finding {
             worst_case,
             verdict,
             holds_in_worst_case,
-            has_samples,
             ahead,
             reasons,
             warming_up,

@@ -1,6 +1,8 @@
 //! Repeats the steady load with Kafka's own Java producer. If it measures what our generator did,
 //! the comparison does not depend on our client.
 
+use std::io;
+
 use ringlane_client::{Admin, Client, ClientConfig, Dialer, Error, NewTopic};
 use ringlane_properties::Properties;
 use serde::Serialize;
@@ -72,7 +74,7 @@ pub(super) fn check(
     JavaCheck::new(
         &broker.name,
         [latency.p50 / 1e3, latency.p99 / 1e3],
-        &outcome.unwrap_or_else(|why| why),
+        &outcome.unwrap_or_else(|why| why.to_string()),
     )
 }
 
@@ -81,7 +83,7 @@ fn administer(
     (target, client): (&str, &Properties),
     topic: &NewTopic,
     creates: bool,
-) -> Result<(), String> {
+) -> io::Result<()> {
     let input = (target.to_owned(), client.clone(), topic.clone());
     on_a_shard(input, async move |reactor, (target, client, topic): (String, _, NewTopic)| {
         let dialer = Dialer::for_client(&reactor, &client).await.map_err(|it| it.to_string())?;
@@ -96,6 +98,7 @@ fn administer(
         .await;
         done.map_err(|error| format!("its topic {}: {error}", topic.name))
     })
+    .map_err(io::Error::other)
 }
 
 impl JavaCheck {

@@ -10,7 +10,7 @@ use super::obstacles::Circumstances;
 use super::usage::Usage;
 use super::verdict::ROUNDS_MIN;
 use super::worst_case::Trials;
-use super::{Level, Ratio, WarmUp};
+use super::{Level, Ratio, WarmUp, ratios};
 use crate::result::RunResult;
 
 /// What follows a verdict that was taken on a noisy host.
@@ -36,6 +36,8 @@ pub(crate) struct Judged {
     pub(super) noise: Vec<Vec<Noise>>,
     /// Whether its verdicts are marked as taken on a noisy host.
     pub(super) is_noisy: bool,
+    /// The percentiles with too few samples beyond them, which people are not shown.
+    too_few_samples: Vec<String>,
     /// How its rate was chosen, if that was derived from the brokers' maximum.
     pub(super) rate_sentence: Option<String>,
     /// Whether its verdicts allow for disturbed trials.
@@ -75,6 +77,8 @@ impl Judged {
         let noise: Vec<Vec<Noise>> = trials.iter().map(Trials::noise).collect();
         let is_noisy = level.sides.iter().any(RunResult::is_disturbed)
             || noise.iter().flatten().any(Noise::is_noisy);
+        let lacks_samples = |figure: &String| trials.iter().any(|side| side.lacks_samples(figure));
+        let too_few_samples = ratios::names().filter(lacks_samples).collect();
         let weighs_noise = weighs_noise && rounds >= ROUNDS_MIN;
         Self {
             level,
@@ -84,6 +88,7 @@ impl Judged {
             usage,
             noise,
             is_noisy,
+            too_few_samples,
             rate_sentence: None,
             weighs_noise,
         }
@@ -115,12 +120,17 @@ impl Judged {
 
     /// False for a percentile with too few samples beyond it.
     pub(super) fn has_samples(&self, figure: &str) -> bool {
-        self.find(figure).is_none_or(|(_, finding)| finding.has_samples)
+        self.too_few_samples.iter().all(|thin| thin != figure)
     }
 
     /// The ratios that people are shown.
     pub(crate) fn shown_ratios(&self) -> impl Iterator<Item = &Ratio> {
         self.ratios.iter().filter(|ratio| self.has_samples(&ratio.figure))
+    }
+
+    /// The same of a broker that is alone: its figures, as text.
+    pub(crate) fn shown_figures(&self) -> Vec<(String, String)> {
+        self.figures_alone().into_iter().filter(|(figure, _)| self.has_samples(figure)).collect()
     }
 
     /// The ratio of `figure` with its interval.

@@ -4,14 +4,16 @@
 use std::time::Duration;
 
 use super::warm::{WarmUp, shows_jit};
-use super::{Contender, Plan, closed_loop};
+use super::{Contender, Plan, Shape, closed_loop};
+use crate::agents::Outcome;
 use crate::brokers::{Stopwatch, is_java, unpinned};
 use crate::extras::Extras;
 use crate::generator::Measured;
 use crate::percentiles::Percentiles;
 use crate::result::server_use;
 use crate::scenario::Scenario;
-use crate::units::{Rate, Span};
+use crate::server::ServerUse;
+use crate::units::{Rate, Size, Span};
 use crate::validity::acknowledged_in_window;
 use crate::workload::Durability;
 
@@ -21,9 +23,22 @@ const TRIAL: Span = Span(Duration::from_secs(3));
 /// The same for a process that is seen to be no JVM, and so has no compiler to wait for.
 const NATIVE_TRIAL: Span = Span(Duration::from_secs(1));
 
+/// A JVM is warmed up further while its compiler takes more than this share of its CPU time.
+const COMPILING_SHARE: f64 = 0.1;
+
+/// So small a buffer holds a few records, which each leave at once.
+const SMALL_BUFFER: Size = Size(8 << 10);
+
 /// The first warm-up, which does most of the compiling in the least time.
 pub(super) fn flat_out(plan: &Plan, broker: &Contender) -> Result<WarmUp, String> {
-    let scenario = closed_loop(&plan.scenario, Span(Duration::ZERO), TRIAL);
+    let mut scenario = closed_loop(&plan.scenario, Span(Duration::ZERO), TRIAL);
+    // Replication and TLS have the most code for each request, so they need many small ones.
+    if plan.is_production {
+        let fan_out = Shape::FanOut.scenario(&scenario, &scenario, 0);
+        let buffer = Size(SMALL_BUFFER.0.max(scenario.record_size.range().1));
+        let (linger, compression) = (Span(Duration::ZERO), scenario.compression);
+        scenario = Scenario { rate: Rate::Max, buffer, linger, compression, ..fan_out };
+    }
     let extras = Extras { one_at_a_time: None, ..plan.extras };
     until_settled(
         plan,
@@ -74,14 +89,18 @@ fn until_settled(
     let lent: &[u32] = if is_jvm && plan.clusters.is_empty() { &broker.pids } else { &[] };
     let (since, mut costs) = (Stopwatch::start(), Vec::new());
     unpinned(lent, || {
-        while !warm_up.has_settled && since.elapsed() < longest.0 {
+        let mut is_compiling = false;
+        while (is_compiling || !warm_up.has_settled) && since.elapsed() < longest.0 {
             let (job, options) = plan.job(broker, durability, (scenario, extras), &activity);
-            let measured =
-                plan.watched(broker, scenario, || broker.fleet.measure(&job, &options))?.measured;
+            let Outcome { measured, host_load, .. } =
+                plan.watched(broker, scenario, || broker.fleet.measure(&job, &options))?;
             if let Some(stopped) = measured.stopped {
                 return Err(format!("{name}: {stopped}"));
             }
-            let cpu_us = server_use(&measured).cpu_us_per_record;
+            let ServerUse { cpu_us_per_record: cpu_us, cpu_cores, .. } = server_use(&measured);
+            let used = host_load.jvm.zip(cpu_cores);
+            is_compiling =
+                used.is_some_and(|(jvm, all)| jvm.compiler_cores > COMPILING_SHARE * all);
             costs.push(cpu_us.unwrap_or_else(|| cost_without_cpu(scenario, &measured)));
             warm_up.add(cpu_us, acknowledged_in_window(&measured), &costs, has_jit || is_jvm);
             warm_up.seconds = since.elapsed().as_secs_f64();

@@ -56,6 +56,10 @@ fn figures() -> Vec<(String, &'static str, Pick)> {
     figures
 }
 
+pub(super) fn names() -> impl Iterator<Item = String> {
+    figures().into_iter().map(|(name, ..)| name)
+}
+
 /// The ratios of two `sides`, which are pooled from `rounds`. Empty unless there are two.
 pub(super) fn ratios(sides: &[RunResult], rounds: &[Vec<&RunResult>]) -> Vec<Ratio> {
     let [first, second] = sides else { return Vec::new() };

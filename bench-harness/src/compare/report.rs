@@ -152,10 +152,10 @@ impl Report {
 
     /// What explains that table.
     pub(crate) fn request_notes(&self) -> Vec<String> {
-        let note = "the first two figures are the produce requests, and the records in a batch. The \
-             others are of a JVM: the share of its CPUs that its compiler took, which is part of \
-             its CPU time and is near zero once it is warm; the pauses of its garbage collector, \
-             summed over the brokers; and their mean length";
+        let note = "the first two figures are the produce requests, and the records in a batch. \
+             The others are of a JVM: the share of its CPUs that its compiler took, which is part \
+             of its CPU time and is near zero once it is warm; the pauses of its garbage \
+             collector, summed over the brokers; and their mean length";
         vec![note.to_owned()]
     }
 

@@ -130,8 +130,8 @@ fn sentence(scenario: &Scenario, rate: f64, maximum: f64) -> String {
     let (shortest, longest) = scenario.record_size.range();
     let megabytes = rate * shortest.midpoint(longest) as f64 / 1e6;
     format!(
-        "{} records/s are {megabytes:.1} MB/s, and {:.1} % of the slower broker's maximum with that \
-         load",
+        "{} records/s are {megabytes:.2} MB/s, and {:.1} % of the slower broker's maximum with \
+         that load",
         thousands(rate),
         100.0 * rate / maximum
     )

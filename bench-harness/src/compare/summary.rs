@@ -140,7 +140,7 @@ pub(crate) fn picture(durability: &str) -> String {
 fn whole(level: &Judged, names: &[&str], text: &mut String) {
     if let [name] = names {
         let _ = writeln!(text, "At {} records a second:\n\n| | {name} |\n|---|---|", rate(level));
-        for (figure, value) in level.figures_alone() {
+        for (figure, value) in level.shown_figures() {
             let _ = writeln!(text, "| {figure} | {value} |");
         }
         return;

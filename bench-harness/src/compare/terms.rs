@@ -16,7 +16,9 @@ pub(crate) fn terms(report: &Report) -> Vec<String> {
     let line = |(usage, side): &(&Usage, &RunResult)| {
         let conditions = side.conditions()?;
         let cpus = usage.broker_cpus.map(|cpus| cpu_clause(cpus, conditions.brokers));
-        Some(format!("{}: {}{}", side.target, conditions.sentence(), cpus.unwrap_or_default()))
+        let is_named = matches!(&conditions.versions[..], [only] if side.target.starts_with(only));
+        let name = if is_named { String::new() } else { format!("{}: ", side.target) };
+        Some(format!("{name}{}{}", conditions.sentence(), cpus.unwrap_or_default()))
     };
     let clusters = Vec::from_iter(sides.iter().filter_map(|(_, side)| side.conditions()));
     let inequality = if let [one, other] = &clusters[..] { one.inequality(other) } else { None };
@@ -45,7 +47,8 @@ pub(super) fn jvm_notes(report: &Report) -> Vec<String> {
         let rate = most(|usage| usage.jvm?.gc_pauses_per_s);
         let pauses = rate.zip(most(|usage| usage.jvm?.mean_pause_us())).map(|(rate, us)| {
             format!(
-                ", and its collector paused at most {rate:.1} times a second, for a mean of up to {}",
+                ", and its collector paused at most {rate:.1} times a second, for a mean of up \
+                 to {}",
                 micros(us)
             )
         });

@@ -279,10 +279,9 @@ impl<'a> Runner<'a> {
 
     /// Waits until the disks have done what the last turn left to them. Returns a warning if
     /// that has taken too long.
-    pub(super) fn settle(&self) -> Result<Option<String>, String> {
+    pub(super) fn settle(&self) -> io::Result<Option<String>> {
         let Plan { work, progress, .. } = self.plan;
-        let settled = self.settler.borrow_mut().settle(work, self.contenders, progress);
-        settled.map_err(|error| error.to_string())
+        self.settler.borrow_mut().settle(work, self.contenders, progress)
     }
 
     /// Fills `all` with runs. They remain if a later one fails.
@@ -400,7 +399,7 @@ impl<'a> Runner<'a> {
             _ => format!("{}: {target}, round {round}/{}", step.title(), step.rounds),
         };
         plan.progress.show(&name);
-        let unsettled = self.settle()?;
+        let unsettled = self.settle().map_err(|error| error.to_string())?;
         let (job, options) =
             plan.job(broker, durability, (&step.scenario, step.extras(plan)), &name);
         let keeper = self.keeper.borrow().sender().filter(|_| step.reuses_topics());

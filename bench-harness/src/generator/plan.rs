@@ -180,13 +180,20 @@ pub(super) struct Placer {
     producers: u64,
     /// 1, or the number of topics if each has its own producers.
     client_sets: u64,
+    /// After so many records of a set of clients, a round of its producers and one of its
+    /// partitions end together.
+    cycle: u64,
     keys: KeyPicker,
     is_sticky: bool,
 }
 
 impl Placer {
     pub(super) fn new(scenario: &Scenario, client_sets: u32, seed: u64) -> Self {
+        let round = scenario.partition_count() / u64::from(client_sets);
+        let mut multiples = (1..).map(|count| count * round);
+        let cycle = multiples.find(|multiple| multiple.is_multiple_of(scenario.producers.into()));
         Self {
+            cycle: cycle.expect("their product is a common multiple"),
             seed,
             record_size: scenario.record_size,
             topics: u64::from(scenario.topics),
@@ -227,10 +234,10 @@ impl Placer {
     pub(super) fn place(&self, number: u64) -> Place {
         let mut rng = Rng::new(self.seed.wrapping_add(number));
         let key = self.keys.pick(&mut rng);
-        // Each producer goes round its topics and partitions, and each begins at another.
-        let round = self.topics * self.partitions / self.client_sets;
-        let first = number / self.client_sets % self.producers * round / self.producers;
-        let turn = first + number / self.period();
+        // Records go round the topics and partitions. They skip one whenever they meet the same
+        // producers again, so that every producer reaches every partition.
+        let in_set = number / self.client_sets;
+        let turn = in_set + in_set / self.cycle;
         let (topic, turn) = match self.client_sets {
             1 => (turn % self.topics, turn / self.topics),
             sets => (number % sets, turn),
@@ -278,6 +285,11 @@ mod tests {
         Placer::new(&Scenario::new(settings).expect("a scenario"), 1, 1)
     }
 
+    fn with_own_producers(text: &str) -> Placer {
+        let scenario = Settings::read(text).and_then(Scenario::new).expect("a scenario");
+        Placer::new(&scenario, scenario.topics, 1)
+    }
+
     fn stream(placer: &Placer, place: &Place) -> Stream {
         placer.stream(place, place.partition.expect("it is not sticky"))
     }
@@ -296,7 +308,7 @@ mod tests {
 
     #[test]
     fn producers_of_one_topic_send_to_no_other() {
-        let placer = Placer { client_sets: 2, ..placer("topics = 2\nproducers = 3") };
+        let placer = with_own_producers("topics = 2\nproducers = 3");
         let places: Vec<Place> = (0..24).map(|number| placer.place(number)).collect();
         assert!(places.iter().all(|place| place.producer / 3 == place.topic));
         let streams: BTreeSet<_> = places.iter().map(|place| stream(&placer, place)).collect();

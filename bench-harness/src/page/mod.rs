@@ -252,8 +252,8 @@ fn warm_ups(comparison: &Comparison) -> String {
             "<p>Each broker was warmed up at its maximum rate first, and again with each load \
              before that load was measured. A warm-up ends at its time limit, or when two trials \
              in a row (five for a JVM) use at least 95 % of the lowest earlier CPU time per \
-             record. A JVM that the comparison started may use all CPUs during its warm-up. The \
-             first warm-ups:</p>\n<ul>\n{items}</ul>\n"
+             record. A JVM goes on while its compiler takes a tenth of its CPU time, and may use \
+             all CPUs meanwhile if the comparison started it. The first warm-ups:</p>\n<ul>\n{items}</ul>\n"
         ),
     }
 }
@@ -462,7 +462,7 @@ fn time_chart(title: &str, level: &Judged) -> String {
 /// All figures: of two brokers side by side, or of one alone.
 fn ratios(level: &Judged) -> String {
     let [first, second] = level.sides.as_slice() else {
-        return parts::facts_table(&level.figures_alone());
+        return parts::facts_table(&level.shown_figures());
     };
     let mut html = format!(
         "<table>\n<caption>All figures: percentiles of all records, and costs as the median of the \

@@ -302,7 +302,8 @@ impl Fake {
         };
         let is_offered = |api_key: &&ApiKey| {
             let of_transactions = [ApiKey::AddPartitionsToTxn, ApiKey::EndTxn];
-            self.coordinator.is_some() || !of_transactions.contains(api_key)
+            **api_key != ApiKey::Manage
+                && (self.coordinator.is_some() || !of_transactions.contains(api_key))
         };
         let api_keys = ApiKey::ALL.iter().filter(is_offered).map(api).collect();
         let is_implicit = self.coordinator.as_ref().is_some_and(|of| of.is_implicit);

@@ -11,6 +11,7 @@ use ringlane_storage::{IoConfig, LogManager, LogManagerConfig, OpenLogs, WriteOn
 use super::journal_size;
 use super::offline::watch;
 use super::recovery::FoundDirectory;
+use crate::config::BrokerConfig;
 use crate::shard::Shard;
 
 /// Returns the managers by the index of their directory, and watches each for a failure.
@@ -26,7 +27,7 @@ pub(super) fn create(
         shard.descriptors.journal_files_of_each(shard.reactor.shard_count(), open.len());
     let logs = open.iter().map(|(open, write_once)| {
         let (recovered, mut config) = (open.recovered.clone(), config.clone());
-        let mut io = io_config(shard, open.index);
+        let mut io = io_config(&shard.config, shard.reactor.shard().0.into(), open.index);
         if shard.config.journal_auto_size
             && let Ok(space) = shard.reactor.disk().space(&open.path)
         {
@@ -64,22 +65,22 @@ fn measured_bandwidth(directory: &Path) -> Option<u64> {
     ringlane_tuning::disk::parse_bandwidth(&text.ok()?)
 }
 
-fn io_config(shard: &Shard, directory: usize) -> IoConfig {
-    let mut io = IoConfig::default();
-    io.avoids_blocking = true;
-    io.paces_commits = shard.config.journal_pacing;
-    io.grows_journal = shard.config.journal_auto_size;
-    io.keeps_journal_sparse = !shard.config.journal_preallocate;
-    io.defers_space = shard.config.journal_auto_size && shard.config.journal_preallocate;
+/// The crash tests of storage run with [`IoConfig::of_broker`], so only a setting may change it.
+fn io_config(config: &BrokerConfig, shard: usize, directory: usize) -> IoConfig {
+    let mut io = IoConfig::of_broker();
+    io.paces_commits = config.journal_pacing;
+    io.grows_journal = config.journal_auto_size;
+    io.keeps_journal_sparse = !config.journal_preallocate;
+    io.defers_space = config.journal_auto_size && config.journal_preallocate;
     // Shard 0 keeps the reserve of every directory, and probes it.
-    let own = usize::from(shard.reactor.shard().0);
-    let is_home = own % shard.config.log_directories().len() == directory;
-    io.defers_journal = shard.config.journal_auto_size && own > 0 && !is_home;
-    if shard.config.log_buffer_bytes < 0 {
-        io.direct_cache_bytes_max = shard.config.segment_direct_max_bytes.unsigned_abs();
-    }
-    io.checkpoint_base_bytes = shard.config.checkpoint_base_bytes.unsigned_abs().into();
-    io.reserve_bytes = shard.config.disk_reserve_bytes.unsigned_abs();
+    let is_home = shard % config.log_directories().len() == directory;
+    io.defers_journal = config.journal_auto_size && shard > 0 && !is_home;
+    io.direct_cache_bytes_max = match config.log_buffer_bytes {
+        ..0 => config.segment_direct_max_bytes.unsigned_abs(),
+        _ => 0,
+    };
+    io.checkpoint_base_bytes = config.checkpoint_base_bytes.unsigned_abs().into();
+    io.reserve_bytes = config.disk_reserve_bytes.unsigned_abs();
     io
 }
 
@@ -96,4 +97,9 @@ fn manager_config(shard: &Shard, directories: usize) -> LogManagerConfig {
         batch_cache_bytes_max: config.tail_bytes as u64,
         ..LogManagerConfig::default()
     }
+}
+
+#[test]
+fn the_default_settings_give_the_values_that_storage_crashes_with() {
+    assert_eq!(io_config(&BrokerConfig::defaults(), 0, 0), IoConfig::of_broker());
 }

@@ -9,7 +9,7 @@
 
 use std::collections::VecDeque;
 
-use ringlane_batch::{BatchHeader, BatchView, Offset, TimestampMs};
+use ringlane_batch::{BatchHeader, BatchView, Offset};
 
 use super::{BATCHES_MAX, Producer, SeenBatch};
 
@@ -22,33 +22,31 @@ const RETENTION_MS: i64 = 15 * 60_000;
 /// Offsets advance at least as far as sequences, which therefore cannot wrap within this distance.
 const DISTANCE_MAX: i64 = 1 << 30;
 
-/// A batch's CRC, and the fields under it that differ between a batch and its retry.
+/// A batch's CRC, and its attributes, in which the broker may have set the timestamp type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Checksum {
     crc: u32,
     attributes: i16,
-    base_timestamp: TimestampMs,
 }
 
 impl Checksum {
     pub(super) fn of(batch: &BatchView<'_>) -> Self {
-        let (crc, attributes) = (batch.stored_crc(), batch.attributes());
-        Self { crc, attributes, base_timestamp: batch.base_timestamp() }
+        Self { crc: batch.stored_crc(), attributes: batch.attributes() }
     }
 }
 
 impl SeenBatch {
-    /// Returns whether `batch` has the records of this one. The broker may have replaced the
-    /// timestamps and their type, and some clients renew them in a retry.
+    /// Returns whether `batch` has the records of this one. With LogAppendTime the broker has
+    /// replaced the largest timestamp and its type. The first timestamp is the client's, and tells
+    /// a retry from a later record with the same value.
     fn has_records_of(&self, batch: &BatchView<'_>) -> bool {
-        let Some(Checksum { crc, attributes, base_timestamp }) = self.checksum else {
+        let Some(Checksum { crc, attributes }) = self.checksum else {
             return self.max_timestamp == batch.max_timestamp();
         };
         let mut header = [0; BatchHeader::LEN];
         header.copy_from_slice(&batch.as_bytes()[..BatchHeader::LEN]);
         let mut put = |at: usize, field: &[u8]| header[at..][..field.len()].copy_from_slice(field);
         put(BatchHeader::ATTRIBUTES, &attributes.to_be_bytes());
-        put(BatchHeader::BASE_TIMESTAMP, &base_timestamp.0.to_be_bytes());
         put(BatchHeader::MAX_TIMESTAMP, &self.max_timestamp.0.to_be_bytes());
         let of_header = crc32c::crc32c(&header[BatchHeader::ATTRIBUTES..]);
         crc32c::crc32c_append(of_header, batch.payload()) == crc

@@ -83,7 +83,7 @@ fn the_last_five_batches_of_the_old_leader_keep_their_offsets() {
         let scene = scene.after_handover();
         assert_eq!(scene.duplicates(0..30), [5, 6, 7, 8, 9, 15, 16, 17, 18, 19]);
         assert_eq!(scene.original(6, &[6], 1000), Some(106));
-        assert_eq!(scene.original(6, &[6], 2000), Some(106), "some clients renew timestamps");
+        assert_eq!(scene.original(6, &[6], 2000), None, "the same value was sent again later");
     }
 }
 

@@ -259,11 +259,6 @@ impl Device {
         self.report(|report| report.appended_bytes += bytes);
     }
 
-    /// Counts the part of [`Device::appended`] that no commit will write.
-    pub fn appended_without_commit(&self, bytes: u64) {
-        self.report(|report| report.unjournaled_bytes += bytes);
-    }
-
     /// Counts bytes that were written to the device, other than by a commit.
     pub fn wrote(&self, bytes: u64) {
         self.report(|report| report.written_bytes += bytes);

@@ -19,7 +19,7 @@ use super::write::direct::wait_for_direct_write;
 use super::write::indexes;
 use super::write::route::{prepare_route, try_route};
 use super::write::sync::{arm_flush_timer, register_if_wanted};
-use super::write::{count_route, must_bypass, queue_changed, wrote_inline};
+use super::write::{count_bypass, must_bypass, queue_changed, wrote_inline};
 use super::{BatchBuffer, Log};
 use crate::checkpoint::log_part::mark_dirty;
 use crate::error::{AppendError, is_shortage, is_storage_full};
@@ -388,7 +388,9 @@ fn commit(
     mark_dirty(log);
     indexes::write_if_many(log);
     manager.appended(len, !is_queued);
-    count_route(log, manager, len, bypasses, is_queued);
+    if bypasses {
+        count_bypass(manager, len, is_queued);
+    }
     if caches {
         cache(log, batch, &appended, origin == Origin::Replication, is_queued);
     }

@@ -40,7 +40,7 @@ pub(crate) use memory::MemoryShare;
 pub(super) use queue_writer::queue_changed;
 pub(crate) use stats::TRACE;
 pub use stats::WriteOnceStats;
-pub(super) use write_once::count_route;
+pub(super) use write_once::count_bypass;
 pub(crate) use write_once::must_bypass;
 
 /// The state that the logs of one shard and log directory share in order to write.

@@ -4,7 +4,6 @@
 #[path = "../common/mod.rs"]
 mod common;
 mod background_budget;
-mod closed_loop;
 mod compaction;
 mod damaged_headers;
 mod deferred_space;

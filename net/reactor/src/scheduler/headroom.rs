@@ -1,30 +1,40 @@
 //! Decides whether a device has room for the journal, which writes each byte twice.
 //!
-//! A standing queue does not say that it has none: a closed loop has a queue whatever limits it.
-//! So the queue only starts a comparison, of one period in the journal and one of writing once.
-//! Writing once lasts only while it acknowledges more than the journal has, its *floor*.
+//! - Appends *leave* the journal when commits have a standing queue. For a while after that, they
+//!   also leave as soon as their rate exceeds the ceiling.
+//! - They *return* only after a second in which their rate was below the ceiling.
+//! - The *ceiling* is what the device has shown: the highest rate that the journal has carried, or
+//!   the rate that, doubled, takes half of the most that the device has written.
+//! - A queue below the ceiling is a slow period, and lowers the ceiling only for a [`Hold`].
+//! - A device that lacks IOPS gains nothing without the journal. The first second, a [`Trial`],
+//!   shows that, and appends then keep the journal for a [`Hold`].
 
 use std::time::Duration;
 
 use super::estimate::Estimate;
 use crate::clock::Instant;
 
-/// Rates are taken over this time.
+/// Rates are taken over this time. A rate of writes must last for two, so that no burst counts.
 const PERIOD: Duration = Duration::from_secs(1);
-/// The share of its writes that the journal route acknowledges: half, less padding and metadata.
-const JOURNAL_SHARE: f64 = 0.45;
-/// Appends of up to this share of the bandwidth leave room for the bursts of checkpoints.
-const CEILING_SHARE: f64 = 1.0 / 3.0;
-/// Writing once acknowledges so many times the journal's rate only if bandwidth was the limit.
-const LIMIT_GAIN: f64 = 1.4;
-/// Rates that differ by less than this factor count as the same.
+/// No rate is taken over less.
+const PERIOD_MIN: Duration = Duration::from_millis(200);
+/// The journal has carried a rate after so many periods. Second copies are deferred for a few.
+const CALM_PERIODS: u32 = 5;
+/// The share of the device's bandwidth that the doubled appends may take. Padding, the file
+/// system's log and the bursts of checkpoints need the rest.
+const USABLE_SHARE: f64 = 0.5;
+/// Rates that differ by less than this factor count as the same load.
 const TOLERANCE: f64 = 1.2;
-/// Appends may run ahead of the ceiling, or of the journal, for this long.
+/// Appends may run ahead of the ceiling for this long.
 const EXCESS_MAX: Duration = Duration::from_millis(50);
 /// And always by this much, since a few batches may arrive together.
 const EXCESS_BYTES_MIN: f64 = 131_072.0;
-/// How long the bandwidth counts as the device's limit, after a comparison last showed that.
+/// How long a queue at a new load counts as the device's limit. It may have been a slow period.
 const LIMIT_MEMORY: Duration = Duration::from_secs(600);
+/// If writes still queue at the end of a trial, they must be this many times the journal's before
+/// it. A device that lacks bandwidth reaches 2, or 1 if the second copies were still deferred.
+const NEW_LOAD_GAIN_MIN: f64 = 0.8;
+const KNOWN_LOAD_GAIN_MIN: f64 = 1.5;
 const HOLDS_SECONDS: [u64; 4] = [2, 8, 32, 256];
 /// A hold that is needed again this soon after its end is followed by the next longer one.
 const REPEATS_WITHIN: Duration = Duration::from_secs(30);
@@ -33,9 +43,7 @@ const REPEATS_WITHIN: Duration = Duration::from_secs(30);
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Report {
     pub(crate) appended_bytes: u64,
-    /// The part of them that does not go to the journal.
-    pub(crate) unjournaled_bytes: u64,
-    /// Completed writes, and the batches of durable logs that the page cache has taken.
+    /// Completed writes. The page cache's writeback is not among them.
     pub(crate) written_bytes: u64,
     /// The part of them that went to the journal.
     pub(crate) committed_bytes: u64,
@@ -48,56 +56,40 @@ pub(crate) struct Report {
 #[derive(Default)]
 pub(crate) struct Headroom {
     route: Route,
-    /// The last comparison's winner is not challenged while its hold lasts.
-    journal_hold: Hold,
-    once_hold: Hold,
+    journaled_max: f64,
+    /// When [`Report::has_queued`] was last set.
+    queued_at: Instant,
     limit_known_until: Instant,
+    /// While `slow_period` lasts, the ceiling is at most `slow_ceiling`.
+    slow_period: Hold,
+    slow_ceiling: f64,
+    lacks_iops: Hold,
     /// The bytes by which appends are ahead of the ceiling, at `reported_at`.
     excess_bytes: f64,
     reported_at: Instant,
     period_began: Instant,
-    /// Its flags are those of its second half, which an earlier pause or load does not reach.
     period: Report,
     last_written: f64,
+    /// Of the last two periods, since one may have ended in a pause.
+    last_committed: [f64; 2],
+    /// The latest periods in which the journal had no standing queue, and their lowest rate.
+    calm: (u32, f64),
 }
 
 #[derive(Clone, Copy, PartialEq, Default)]
 enum Route {
     #[default]
     Journal,
-    /// The journal's period of a comparison.
-    Baseline,
-    /// The first period of writing once. Both have [`Rates::baseline`], or `None` if appends left
-    /// because the limit was known.
-    Trial(Option<f64>),
-    Once(Option<f64>),
+    Trial(Trial),
+    Once,
 }
 
-/// The bytes a second of one period.
-#[derive(Clone, Copy)]
-struct Rates {
-    appended: f64,
-    unjournaled: f64,
-    written: f64,
-    committed: f64,
-}
-
-impl Rates {
-    /// Returns the appends that do not wait for the journal any more.
-    fn carried(self) -> f64 {
-        self.committed + self.unjournaled
-    }
-
-    /// Returns the writes that the journal route causes, also if their second copies are still
-    /// deferred. If it falls behind, its own writes say little, and the load sets the mark.
-    fn baseline(self) -> f64 {
-        self.written.max(2.0 * self.carried()).max(LIMIT_GAIN * self.appended)
-    }
-
-    /// Returns what writing once acknowledges. In an open loop, appends can outrun the writes.
-    fn acknowledged(self) -> f64 {
-        self.appended.min(self.written)
-    }
+/// The first period of writing once.
+#[derive(Clone, Copy, PartialEq)]
+struct Trial {
+    /// A standing queue has caused it.
+    follows_queue: bool,
+    committed_before: f64,
 }
 
 /// A time that grows when its cause repeats.
@@ -108,10 +100,9 @@ struct Hold {
 }
 
 impl Hold {
-    fn begin(&mut self, now: Instant, index_min: usize) {
+    fn begin(&mut self, now: Instant) {
         let repeats = self.end.is_some_and(|end| now < end + REPEATS_WITHIN);
-        let index = if repeats { self.index + 1 } else { 0 };
-        self.index = index.clamp(index_min, HOLDS_SECONDS.len() - 1);
+        self.index = if repeats { (self.index + 1).min(HOLDS_SECONDS.len() - 1) } else { 0 };
         self.end = Some(now + Duration::from_secs(HOLDS_SECONDS[self.index]));
     }
 
@@ -120,166 +111,127 @@ impl Hold {
     }
 }
 
-/// Returns the rate that writing once must acknowledge. After a baseline that was slower than the
-/// device has been, only a clear gain counts, because the slow period may just have ended.
-fn floor(drive: &Estimate, baseline: Option<f64>) -> f64 {
-    match baseline {
-        Some(written) => JOURNAL_SHARE * drive.bandwidth().clamp(written, TOLERANCE * written),
-        None => CEILING_SHARE * drive.bandwidth(),
-    }
-}
-
-fn excess_bytes_max(rate: f64) -> f64 {
-    (rate * EXCESS_MAX.as_secs_f64()).max(EXCESS_BYTES_MIN)
-}
-
-/// Returns whether the journal had used the device's whole bandwidth when appends left it.
-fn was_at_limit(drive: &Estimate, baseline: Option<f64>) -> bool {
-    baseline.is_none_or(|written| TOLERANCE * written >= drive.bandwidth())
-}
-
 impl Headroom {
     pub(crate) fn prefers_writing_once(&self) -> bool {
-        matches!(self.route, Route::Trial(_) | Route::Once(_))
+        self.route != Route::Journal
     }
 
     /// Returns whether appends need all of the device now.
     pub(crate) fn is_saturated(&self, now: Instant) -> bool {
-        self.prefers_writing_once() || self.journal_hold.lasts(now)
+        self.prefers_writing_once() || self.lacks_iops.lasts(now)
     }
 
     pub(crate) fn report(&mut self, drive: &mut Estimate, now: Instant, report: Report) {
         // The clocks of the shards are coarse, so they differ.
         let now = now.max(self.reported_at);
         self.period.appended_bytes += report.appended_bytes;
-        self.period.unjournaled_bytes += report.unjournaled_bytes;
         self.period.written_bytes += report.written_bytes;
         self.period.committed_bytes += report.committed_bytes;
-        if now >= self.reported_at + PERIOD / 2 {
-            // The load has paused, so the period's rates say nothing about its queue.
-            (self.period.has_queued, self.period.has_standing_queue) = (false, false);
-        }
-        if now >= self.period_began + PERIOD / 2 {
-            self.period.has_queued |= report.has_queued;
-            self.period.has_standing_queue |= report.has_standing_queue;
-        }
+        self.period.has_standing_queue |= report.has_standing_queue;
         if report.has_standing_queue {
             drive.queue_stood();
         }
-        if now >= self.period_began + PERIOD || self.falls_behind(drive, now) {
+        if report.has_queued {
+            self.queued_at = now;
+        }
+        if now >= self.period_began + PERIOD {
             self.end_period(drive, now);
         }
         let is_exceeded = self.exceeds_ceiling(drive, now, report.appended_bytes);
-        let is_held = self.journal_hold.lasts(now);
-        // A known limit that the journal's hold contradicts was forgotten when the hold began.
-        let is_limit = now < self.limit_known_until || drive.is_measured() && !is_held;
-        if is_exceeded && is_limit && !self.prefers_writing_once() {
-            self.begin_period(now, Route::Trial(None));
-        } else if report.has_standing_queue && self.route == Route::Journal && !is_held {
-            self.begin_period(now, Route::Baseline);
+        if self.route != Route::Journal || self.lacks_iops.lasts(now) {
+            return;
+        }
+        let is_limit_known =
+            drive.is_measured() || now < self.limit_known_until || self.slow_period.lasts(now);
+        if report.has_standing_queue || is_limit_known && is_exceeded {
+            let [last, earlier] = std::mem::take(&mut self.last_committed);
+            let committed_before =
+                self.rate(now, self.period.committed_bytes).max(last).max(earlier);
+            let follows_queue = report.has_standing_queue;
+            self.route = Route::Trial(Trial { follows_queue, committed_before });
+            (self.period_began, self.period) = (now, Report::default());
         }
     }
 
-    /// Returns whether a baseline should end early. In an open loop that the device cannot carry,
-    /// the backlog grows for as long as it lasts. That of a closed loop is bounded.
-    fn falls_behind(&self, drive: &Estimate, now: Instant) -> bool {
-        if self.route != Route::Baseline || now < self.period_began + EXCESS_MAX {
-            return false;
-        }
-        let rates = self.rates(now);
-        let backlog = (rates.appended - rates.carried()) * (now - self.period_began).as_secs_f64();
-        backlog > excess_bytes_max(rates.appended) && was_at_limit(drive, Some(rates.baseline()))
+    fn shown(&self, drive: &Estimate) -> f64 {
+        self.journaled_max.max(USABLE_SHARE * drive.bandwidth() / 2.0)
     }
 
-    /// A leaky bucket, which notices a rise sooner than the rate of appends would.
+    fn ceiling(&self, drive: &Estimate, now: Instant) -> f64 {
+        if self.slow_period.lasts(now) {
+            self.shown(drive).min(self.slow_ceiling)
+        } else {
+            self.shown(drive)
+        }
+    }
+
+    /// A leaky bucket, which notices a rise sooner than the rate of a period would.
     fn exceeds_ceiling(&mut self, drive: &Estimate, now: Instant, appended_bytes: u64) -> bool {
+        let rate = TOLERANCE * self.ceiling(drive, now);
         let elapsed = now - std::mem::replace(&mut self.reported_at, now);
-        let rate = TOLERANCE * floor(drive, None);
         let excess = (self.excess_bytes - rate * elapsed.as_secs_f64()).max(0.0);
-        let (excess, most) = (excess + appended_bytes as f64, excess_bytes_max(rate));
-        self.excess_bytes = if self.prefers_writing_once() { 0.0 } else { excess.min(most) };
+        let excess = excess + appended_bytes as f64;
+        let most = (rate * EXCESS_MAX.as_secs_f64()).max(EXCESS_BYTES_MIN);
+        self.excess_bytes = if self.route == Route::Journal { excess.min(most) } else { 0.0 };
         excess > most
     }
 
-    fn rates(&self, now: Instant) -> Rates {
-        let rate = |bytes| bytes as f64 / (now - self.period_began).as_secs_f64();
-        Rates {
-            appended: rate(self.period.appended_bytes),
-            unjournaled: rate(self.period.unjournaled_bytes),
-            written: rate(self.period.written_bytes),
-            committed: rate(self.period.committed_bytes),
-        }
-    }
-
-    fn begin_period(&mut self, now: Instant, route: Route) {
-        (self.route, self.period_began, self.period) = (route, now, Report::default());
-    }
-
     fn end_period(&mut self, drive: &mut Estimate, now: Instant) {
-        let rates = self.rates(now);
-        // A rate must last for two periods, so that no burst of a volume with a rate limit counts.
-        drive.raise(rates.written.min(std::mem::replace(&mut self.last_written, rates.written)));
-        let is_cut_short = now < self.period_began + PERIOD;
-        let route = match self.route {
-            Route::Baseline if self.period.has_standing_queue || is_cut_short => {
-                Route::Trial(Some(rates.baseline()))
-            }
-            Route::Journal | Route::Baseline => Route::Journal,
-            Route::Trial(baseline) => {
-                drive.raise(rates.acknowledged());
-                self.end_trial(drive, now, baseline, rates)
-            }
-            Route::Once(baseline) => self.review(drive, now, baseline, rates.acknowledged()),
+        let (appended, written) = self.rates(now);
+        self.last_committed = [self.rate(now, self.period.committed_bytes), self.last_committed[0]];
+        drive.raise(written.min(self.last_written));
+        // Large appends bypass the journal anyway, so they show nothing about it.
+        self.count_calm_period(appended.min(self.last_committed[0]));
+        let is_out = match self.route {
+            Route::Journal => false,
+            Route::Trial(trial) => self.end_trial(drive, now, trial),
+            Route::Once => true,
         };
-        self.begin_period(now, route);
+        let stays_out = is_out && appended > self.ceiling(drive, now);
+        self.route = if stays_out { Route::Once } else { Route::Journal };
+        (self.period_began, self.period, self.last_written) = (now, Report::default(), written);
     }
 
-    fn end_trial(
-        &mut self,
-        drive: &Estimate,
-        now: Instant,
-        baseline: Option<f64>,
-        rates: Rates,
-    ) -> Route {
-        let floor = floor(drive, baseline);
-        if rates.acknowledged() >= floor {
-            // A slow period may end at any time. The device's limit does not.
-            self.once_hold.begin(now, if was_at_limit(drive, baseline) { 2 } else { 0 });
-        } else if rates.written - rates.committed >= TOLERANCE * floor {
-            // The second copies that the journal had deferred have taken the device's time.
-            return Route::Trial(baseline);
-        } else if self.period.has_queued {
-            // Without a queue the load has fallen, which says nothing about the routes.
-            self.journal_hold.begin(now, 0);
-            if was_at_limit(drive, baseline) {
-                self.limit_known_until = now;
-            }
+    fn count_calm_period(&mut self, journaled: f64) {
+        let (count, lowest) = std::mem::take(&mut self.calm);
+        let lowest = if count == 0 { journaled } else { lowest.min(journaled) };
+        if self.route != Route::Journal || self.period.has_standing_queue {
+            return;
         }
-        self.review(drive, now, baseline, rates.acknowledged())
+        match count + 1 {
+            CALM_PERIODS => self.journaled_max = self.journaled_max.max(lowest),
+            count => self.calm = (count, lowest),
+        }
     }
 
-    /// Returns the route after a period of writing once.
-    fn review(
-        &mut self,
-        drive: &Estimate,
-        now: Instant,
-        baseline: Option<f64>,
-        acknowledged: f64,
-    ) -> Route {
-        let floor = floor(drive, baseline);
-        if acknowledged < floor {
-            return Route::Journal;
-        }
-        if !was_at_limit(drive, baseline) {
+    /// Finds out why the queue stood. Returns whether writing once helps.
+    fn end_trial(&mut self, drive: &Estimate, now: Instant, trial: Trial) -> bool {
+        let (appended, written) = self.rates(now);
+        // Otherwise the load has fallen, which also explains fewer writes.
+        let is_queued = now < self.queued_at + PERIOD / 2;
+        let is_new_load = appended > TOLERANCE * self.shown(drive);
+        let gain_min = if is_new_load { NEW_LOAD_GAIN_MIN } else { KNOWN_LOAD_GAIN_MIN };
+        if is_queued && written < gain_min * trial.committed_before {
+            self.lacks_iops.begin(now);
             self.limit_known_until = now;
-        } else if baseline.is_some() && acknowledged >= LIMIT_GAIN * floor {
-            self.limit_known_until = now + LIMIT_MEMORY;
+            return false;
         }
-        // Otherwise the journal may do better by now, and is compared again after the hold.
-        let is_limit_known = drive.is_measured() || now < self.limit_known_until;
-        let is_settled =
-            was_at_limit(drive, baseline) && (is_limit_known || !self.period.has_queued);
-        if is_settled || self.once_hold.lasts(now) { Route::Once(baseline) } else { Route::Journal }
+        if trial.follows_queue && is_new_load {
+            self.limit_known_until = now + LIMIT_MEMORY;
+        } else if trial.follows_queue {
+            self.slow_ceiling = appended.min(self.shown(drive)) / TOLERANCE;
+            self.slow_period.begin(now);
+        }
+        true
+    }
+
+    /// Returns the rates of appends and of writes in the current period so far.
+    fn rates(&self, now: Instant) -> (f64, f64) {
+        (self.rate(now, self.period.appended_bytes), self.rate(now, self.period.written_bytes))
+    }
+
+    fn rate(&self, now: Instant, bytes: u64) -> f64 {
+        bytes as f64 / (now - self.period_began).max(PERIOD_MIN).as_secs_f64()
     }
 }
 

@@ -7,7 +7,6 @@ use ringlane_reactor::{DirectBuffer, Notify};
 
 use super::stats::WriteOnceStats;
 use crate::config::WriteOnceConfig;
-use crate::log::Log;
 use crate::log::batch_cache::CacheBudget;
 use crate::manager::LogManager;
 
@@ -166,30 +165,13 @@ pub(super) fn request_direct_writes(manager: &LogManager) -> bool {
     manager.0.writer.write_once.is_announced()
 }
 
-/// Tells the device which route a batch of `len` bytes has taken.
-pub(crate) fn count_route(
-    log: &Log,
-    manager: &LogManager,
-    len: usize,
-    bypasses: bool,
-    is_queued: bool,
-) {
-    let is_durable = log.0.state.borrow().config.durable;
-    if bypasses || !is_durable {
-        manager.0.device.appended_without_commit(len as u64);
-    }
-    if is_durable && !is_queued {
-        // The device writes it soon on either route. The direct writer counts its own writes.
-        manager.0.device.wrote(len as u64);
-    }
-    if bypasses {
-        count_bypass(manager, len);
-    }
-}
-
 /// Counts a batch that bypassed the journal. Starts a round after as many bytes as the journal
 /// holds, so that its size limits the work of a recovery on both paths.
-fn count_bypass(manager: &LogManager, len: usize) {
+pub(crate) fn count_bypass(manager: &LogManager, len: usize, is_queued: bool) {
+    if !is_queued {
+        // A sync writes it at once. The direct writer counts what it writes itself.
+        manager.0.device.wrote(len as u64);
+    }
     let shared = &manager.0.writer.write_once;
     shared.count(|stats| stats.bytes += len as u64);
     if shared.stats().bytes - shared.round_began_at.get() >= manager.journal_bytes() {

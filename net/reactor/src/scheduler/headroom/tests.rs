@@ -13,7 +13,6 @@ struct Drive {
     /// The most appends that it takes through the journal, and written once.
     capacities: [u64; 2],
     queued_steps: u32,
-    is_stalled: bool,
 }
 
 impl Drive {
@@ -21,8 +20,8 @@ impl Drive {
         Self { capacities: [bandwidth / 2, bandwidth], ..Self::default() }
     }
 
-    /// Returns the share of the time in which logs wrote once, and how often a queue began to
-    /// stand in the journal.
+    /// Returns the share of the time in which logs wrote once, and how often the journal had a
+    /// standing queue.
     fn load(&mut self, offered: u64, seconds: u32) -> (f64, u32) {
         let (mut once_steps, mut stalls) = (0, 0);
         for _ in 0..100 * seconds {
@@ -33,20 +32,18 @@ impl Drive {
             self.now = self.now + STEP;
             // Producers notice a queue only when their requests in flight are used up.
             let appended_bytes = 1000 * if is_once || has_standing_queue { taken } else { offered };
-            let committed_bytes = if is_once { 0 } else { 1000 * taken };
+            let (written_bytes, has_queued) = (1000 * taken, taken < offered);
+            let committed_bytes = if is_once { 0 } else { written_bytes };
             let report = Report {
                 appended_bytes,
-                unjournaled_bytes: if is_once { appended_bytes } else { 0 },
-                written_bytes: committed_bytes + 1000 * taken,
+                written_bytes,
                 committed_bytes,
-                has_queued: taken < offered,
+                has_queued,
                 has_standing_queue,
             };
             self.headroom.report(&mut self.estimate, self.now, report);
             once_steps += u32::from(is_once);
-            let is_stalled = !is_once && has_standing_queue;
-            stalls += u32::from(is_stalled && !self.is_stalled);
-            self.is_stalled = is_stalled;
+            stalls += u32::from(!is_once && has_standing_queue);
         }
         (f64::from(once_steps) / f64::from(100 * seconds), stalls)
     }
@@ -56,52 +53,9 @@ impl Drive {
 fn no_time_brings_a_load_back_that_the_journal_cannot_carry() {
     for offered in [510, 650, 800, 2000] {
         let mut drive = Drive::with_bandwidth(1000);
-        assert_eq!(drive.load(offered, 2).1, 1);
+        assert_eq!(drive.load(offered, 1).1, 1);
         assert_eq!(drive.load(offered, 2000), (1.0, 0), "{offered}");
     }
-}
-
-#[test]
-fn a_route_that_acknowledges_less_does_not_last() {
-    for once in [500, 720, 880] {
-        let mut drive = Drive { capacities: [1000, once], ..Drive::default() };
-        // Runs of six seconds, as in a benchmark.
-        let runs = [(); 10].map(|()| (drive.load(2000, 6).0, drive.load(0, 15)).0);
-        assert!(runs.iter().sum::<f64>() < 1.0, "{once}: {runs:?}");
-        assert!(drive.load(2000, 1000).0 < 0.005, "{once}");
-    }
-}
-
-#[test]
-fn a_journal_that_was_slow_at_first_is_compared_again() {
-    for cold in [200, 600] {
-        let mut drive = Drive { capacities: [cold, 720], ..Drive::default() };
-        assert!(drive.load(2000, 2).0 > 0.0);
-        drive.capacities[0] = 1000;
-        drive.load(2000, 40);
-        assert!(drive.load(2000, 100).0 < 0.05, "{cold}");
-    }
-}
-
-#[test]
-fn a_pause_of_half_a_second_changes_no_route() {
-    let mut drive = Drive::with_bandwidth(1000);
-    drive.load(400, 3);
-    let report = Report { has_queued: true, has_standing_queue: true, ..Report::default() };
-    for _ in 0..30 {
-        drive.now = drive.now + STEP;
-        drive.headroom.report(&mut drive.estimate, drive.now, report);
-    }
-    assert_eq!(drive.load(400, 10), (0.0, 0));
-}
-
-#[test]
-fn a_baseline_that_the_end_of_the_load_interrupts_is_void() {
-    let mut drive = Drive { capacities: [1000, 720], ..Drive::default() };
-    drive.load(2000, 1);
-    drive.now = drive.now + 2 * PERIOD;
-    drive.queued_steps = 0;
-    assert_eq!(drive.load(2000, 1).0, 0.0);
 }
 
 #[test]
@@ -120,7 +74,7 @@ fn a_known_limit_makes_a_rising_load_leave_without_a_queue() {
 
 #[test]
 fn a_slow_period_is_forgotten_within_a_few_times_its_length() {
-    for (slow_seconds, forgotten_after, stalls_max) in [(4, 4, 1), (10, 9, 2), (900, 257, 7)] {
+    for (slow_seconds, forgotten_after, stalls_max) in [(1, 4, 1), (10, 9, 2), (900, 257, 7)] {
         let mut drive = Drive::with_bandwidth(10_000);
         drive.load(300, 6);
         drive.capacities = [200, 400];
@@ -162,10 +116,9 @@ fn a_device_that_lacks_iops_is_tried_ever_more_rarely() {
 #[test]
 fn a_pause_during_the_trial_costs_only_the_shortest_hold() {
     let mut drive = Drive { capacities: [500, 0], ..Drive::default() };
-    drive.load(2000, 3);
+    drive.load(2000, 2);
     drive.capacities[1] = 1000;
-    // The hold, and another baseline.
-    drive.load(2000, 3);
+    drive.load(2000, 2);
     assert_eq!(drive.load(2000, 100), (1.0, 0));
 }
 

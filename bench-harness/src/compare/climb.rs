@@ -77,7 +77,8 @@ pub(super) fn announce(plan: &Plan) {
     let more = match plan.rate {
         None => format!(", plus up to {} to search for higher rates", plan.within),
         Some(_) if plan.is_production && plan.may_add_rounds => {
-            format!(", and adds rounds for open verdicts until {}", plan.within)
+            let minutes = plan.within.0.as_secs().div_ceil(60);
+            format!(", or up to {minutes} min if verdicts need more rounds")
         }
         Some(_) => String::new(),
     };

@@ -81,3 +81,14 @@ fn records_that_are_due_at_almost_the_same_time_leave_together() {
     let on_time = lag.count_between(0, 1_000);
     assert!((13_000..=20_100).contains(&on_time), "the last of two or three is on time: {on_time}");
 }
+
+#[test]
+fn one_at_a_time_has_no_queue_and_a_request_for_each_record() {
+    let settings = "rate = 'max'\none-at-a-time = true\nwarm-up = '0s'\nduration = '2s'";
+    let fake = Fake { delays: vec![Duration::from_millis(10)], ..Fake::default() };
+    let measured = run(settings, 1, fake).expect("a measurement");
+    assert_eq!((measured.counts.acknowledged.measured, measured.faults.lost), (200, 0));
+    assert!(Percentiles::of(&measured.total.produce).max < 10_100.0);
+    let sent = &serde_json::to_value(&measured.breakdown).expect("plain values")["requests"];
+    assert!(sent["requests"] == 200 && sent["records"] == 200, "{sent}");
+}

@@ -1,9 +1,9 @@
 //! The log's stories and models, one topic a file, in one binary: a test binary of its own takes as
 //! long to link as its tests to run.
 
+mod background_budget;
 #[path = "../common/mod.rs"]
 mod common;
-mod background_budget;
 mod compaction;
 mod damaged_headers;
 mod deferred_space;

@@ -140,7 +140,7 @@ async fn a_replaced_file_is_new_and_leaves_nothing_beside_it(setting: Setting) {
 #[test]
 fn a_parent_that_exists_and_takes_no_child_is_an_error() {
     for driver in [Driver::IoUring, Driver::Epoll] {
-        on_this_machine(driver, 1, async |setting: Setting| {
+        on_this_machine(driver, 1, |setting| async move {
             let created = setting.disk().create_dir_all("/proc/absent/below".as_ref()).await;
             assert_eq!(kind(created), ErrorKind::NotFound);
         });

@@ -43,8 +43,8 @@ use crate::workload::Durability;
 ///
 /// Each row has a ratio, its interval and a verdict: ahead, behind, about equal, or too close to
 /// tell. "Worst case too" marks a lead that no effect of the host's noise can explain. A row has
-/// "no conclusion", with the reason, if records were lost, a broker did not sustain the load, or the
-/// loser's trials were the noisier ones.
+/// "no conclusion", with the reason, if records were lost, a broker did not sustain the load, or
+/// the loser's trials were the noisier ones.
 /// The exit code is 0 if the verdicts can be trusted, and 3 if they cannot.
 ///
 /// Unless --linger is given, the loads with a rate have the defaults of Java's producer: a linger
@@ -475,8 +475,8 @@ fn default_load(clusters: &[Contender], placement: &Placement) -> Settings {
         .unwrap_or_else(|| load_for(placement.generator.len(), 0))
 }
 
-/// The steady load of `--production`, for the threads that `load` was made for: each has a producer,
-/// and a member of one group.
+/// The steady load of `--production`, for the threads that `load` was made for: each has a
+/// producer, and a member of one group.
 fn of_an_application(load: Settings) -> Settings {
     Settings {
         partitions: load.partitions.max(Some(STEADY_PARTITIONS)),

@@ -80,7 +80,8 @@ pub(super) struct Compare {
     /// at a time. A steady rate is a share of the slower cluster's maximum, and is lowered until
     /// neither cluster is near 80 % of its CPUs. With --cluster, the connections are those of
     /// --command-config.
-    #[arg(long, conflicts_with_all = ["quick", "rate", "from", "shapes", "durability", "java_producer"])]
+    #[arg(long, conflicts_with_all = ["quick", "rate", "from", "shapes"])]
+    #[arg(conflicts_with_all = ["durability", "java_producer"])]
     production: bool,
     /// Run a short comparison of single brokers, with three maximum rates and three latency curves,
     /// in about 25 minutes.

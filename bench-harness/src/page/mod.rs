@@ -253,7 +253,8 @@ fn warm_ups(comparison: &Comparison) -> String {
              before that load was measured. A warm-up ends at its time limit, or when two trials \
              in a row (five for a JVM) use at least 95 % of the lowest earlier CPU time per \
              record. A JVM goes on while its compiler takes a tenth of its CPU time, and may use \
-             all CPUs meanwhile if the comparison started it. The first warm-ups:</p>\n<ul>\n{items}</ul>\n"
+             all CPUs meanwhile if the comparison started it. The first \
+             warm-ups:</p>\n<ul>\n{items}</ul>\n"
         ),
     }
 }

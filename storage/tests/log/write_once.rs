@@ -211,10 +211,9 @@ fn a_busy_log_is_acknowledged_by_the_journal_and_reaches_its_segment_by_direct_w
     run(|reactor| async move {
         let (disk, data) = (reactor.disk(), Path::new(DATA));
         disk.create_dir_all(data).await.unwrap();
-        let mut config = LogManagerConfig::default();
-        config.journal.file_bytes = 4 << 20;
-        let manager =
-            LogManager::with_write_once(&reactor, data, Arc::default(), config, Default::default());
+        let (mut config, mut once) = (LogManagerConfig::default(), WriteOnceConfig::default());
+        (config.journal.file_bytes, once.writer) = (4 << 20, SegmentWriter::Adaptive);
+        let manager = LogManager::with_write_once(&reactor, data, Arc::default(), config, once);
         let log = Log::create(&manager, &dir(), KEY, LogConfig::default()).await.unwrap();
         begin(&manager).await;
         for _ in 0..60 {
@@ -228,7 +227,38 @@ fn a_busy_log_is_acknowledged_by_the_journal_and_reaches_its_segment_by_direct_w
         assert!(early.len() < all.len(), "the last batches are queued, and readers get them");
         reactor.sleep(Duration::from_secs(2)).await;
         assert!(segment().await == all, "a log that falls idle is written");
+        assert!(manager.write_once_stats().direct_bytes > 0);
     });
+}
+
+#[test]
+fn a_burst_after_a_pause_stays_cached_whenever_it_begins() {
+    // The shard looks for idleness every 5 s, and some of these bursts are still queued then.
+    for pause_ms in (12_000..17_000).step_by(250) {
+        run(move |reactor| async move {
+            let (disk, data) = (reactor.disk(), Path::new(DATA));
+            disk.create_dir_all(data).await.unwrap();
+            let (mut config, mut once) = (LogManagerConfig::default(), WriteOnceConfig::default());
+            (config.journal.file_bytes, once.writer) = (4 << 20, SegmentWriter::Adaptive);
+            let manager = LogManager::with_write_once(&reactor, data, Arc::default(), config, once);
+            let log = Log::create(&manager, &dir(), KEY, LogConfig::default()).await.unwrap();
+            begin(&manager).await;
+            let is_last_cached = || {
+                let last = log.log_end().offset().plus(-1);
+                log.read_cached(last, 1, END, true).is_some()
+            };
+            // All batches have one timestamp, so the log stays busy.
+            for _ in 0..60 {
+                append_large(&log).await;
+                durable(&log).await;
+            }
+            reactor.sleep(Duration::from_millis(pause_ms)).await;
+            assert!(!is_last_cached(), "an idle shard frees the cache");
+            append_large(&log).await;
+            reactor.sleep(Duration::from_secs(2)).await;
+            assert!(is_last_cached(), "after a pause of {pause_ms} ms");
+        });
+    }
 }
 
 #[test]

@@ -121,7 +121,9 @@ impl WriteOnce {
         self.growth.set((renewals.saturating_sub(1), most));
         let wanted = if renewals > 0 { (written / 2).min(most) } else { 0 };
         self.tail.resize(wanted.max(self.config.direct_memory_bytes));
-        if written == 0 {
+        // A burst is queued for up to a second before its first write. Its readers would miss the
+        // cache, and a miss moves a log to the page cache for a long time.
+        if written == 0 && self.queued_bytes.get() == 0 {
             self.spare.take();
             self.tail.clear();
         }

@@ -140,6 +140,9 @@ fn a_tiered_topic_is_exported_as_far_as_the_disk_has_it() {
     export(&data, "--topic t --deleted").is(1, 0..0, "has no deleted records");
     fs::rename(&evicted, store.path("aside")).expect("a segment");
     export(&data, "--topic t").is(1, 0..0, "the offsets 0..7 are only in the remote store");
+    let (_other, without_uploads) = stopped();
+    let outdated = format!("--topic t --metadata {}", without_uploads.display());
+    export(&data, &outdated).is(0, 0..0, "the offsets before 7 have left the disk");
 
     for arguments in [
         "topic alter t --set retention.bytes=1",

@@ -300,9 +300,11 @@ impl<'a> Directory<'a> {
             let of = if removed { Source::of_removed } else { Source::of_live };
             let index = partition.partition;
             let head = image.zip(id).and_then(|(image, id)| head(image, id, index));
+            // Metadata from elsewhere may be older than the log's first upload.
+            let may_lack_uploads = head.is_none() && self.holder.parent() != Some(self.path);
             let source = of(partition, log, head);
             let Range { start, end } = source.offsets;
-            if removed && Offset::ZERO < start && start < end {
+            if Offset::ZERO < start && if removed { start < end } else { may_lack_uploads } {
                 let topic = &source.partition.topic;
                 tell(format!(
                     "ringlane: {topic}-{index}: the offsets before {start} have left the disk"

@@ -6,19 +6,10 @@ use crate::terminal::thousands;
 
 /// One screen: the table, and what qualifies it.
 pub(super) fn text(report: &Report, colors: Colors) -> String {
-    let rows = report.table();
-    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max();
     let mut text = report.promises().map_or_else(String::new, |promises| format!("{promises}\n"));
     text.extend(terms(report).into_iter().map(|line| line + "\n"));
     text += "\n";
-    for row in &rows {
-        let cell = |(column, cell): (usize, &String)| match (column, width(column).unwrap_or(0)) {
-            (0, width) => format!("{cell:<width$}"),
-            (3, _) => cell.clone(),
-            (_, width) => format!("{cell:>width$}"),
-        };
-        text += &(row.iter().enumerate().map(cell).collect::<Vec<_>>().join("  ") + "\n");
-    }
+    text += &aligned(&report.table());
     let loads = report.loads();
     for level in report.essential().filter(|level| !level.is_trusted()) {
         let title = loads.iter().find(|(_, known)| std::ptr::eq(*known, level));
@@ -27,6 +18,21 @@ pub(super) fn text(report: &Report, colors: Colors) -> String {
     }
     text.extend(report.table_notes().iter().map(|note| colors.yellow(note) + "\n"));
     text + "\n"
+}
+
+/// Returns a header and its rows in columns, or nothing if a comparison ended before any result.
+fn aligned(rows: &[Vec<String>]) -> String {
+    if rows.len() <= 1 {
+        return String::new();
+    }
+    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max();
+    let cell = |(column, cell): (usize, &String)| match (column, width(column).unwrap_or(0)) {
+        (0, width) => format!("{cell:<width$}"),
+        (3, _) => cell.clone(),
+        (_, width) => format!("{cell:>width$}"),
+    };
+    let line = |row: &Vec<String>| Vec::from_iter(row.iter().enumerate().map(cell)).join("  ");
+    rows.iter().map(|row| line(row) + "\n").collect()
 }
 
 /// What `--verbose` prints before that.
@@ -187,6 +193,13 @@ mod tests {
                 assert_eq!(widths[0], widths[1], "{text}");
             }
         }
+    }
+
+    #[test]
+    fn a_table_without_results_has_no_header() {
+        let rows = Vec::from_iter(rows::<2>("steady", "kafka").into_iter().map(Vec::from));
+        assert_eq!(aligned(&rows), "load    broker\nsteady   kafka\n");
+        assert_eq!(aligned(&rows[..1]), "");
     }
 
     #[test]

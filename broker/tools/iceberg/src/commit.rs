@@ -5,9 +5,10 @@
 //! in the table. Of two attempts with the same parent, at most one can succeed, however late it
 //! arrives. Nothing is ever deleted here.
 
+use std::pin::{Pin, pin};
 use std::time::Duration;
 
-use ringlane_reactor::{Backoff, Reactor};
+use ringlane_reactor::{Backoff, Instant, Reactor};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tracing::debug;
@@ -60,14 +61,19 @@ pub(crate) async fn append(
     let reactor = &table.context.reactor;
     let (began, mut invalid_attempts) = (reactor.now(), 0);
     let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(4));
+    let mut failed = None;
     for attempt in 0.. {
-        let outcome = async {
+        let outcome = pin!(async {
+            if attempt > 0 {
+                let percent = 50 + (reactor.random_u64() % 100) as u32;
+                reactor.sleep(backoff.next_delay() * percent / 100).await;
+            }
             let metadata = table.reload().await?;
             let Some(stamp) = decide(&metadata).await? else { return Ok(None) };
             // Merging takes long, and so would lose against other writers again and again.
             Box::pin(try_append(table, &metadata, added, stamp, attempt == 0)).await.map(Some)
-        };
-        let error = match outcome.await {
+        });
+        let error = match report_if_slow(table, began, failed.take(), outcome).await {
             Ok(None | Some(Outcome::Committed(_))) => break,
             Ok(Some(Outcome::Conflict)) => Error::Unavailable(
                 "the commit keeps conflicting with commits of other writers".into(),
@@ -83,14 +89,29 @@ pub(crate) async fn append(
             return Err(error);
         }
         debug!(table = %table.name, "retrying a commit: {error}");
-        if reactor.now() - began >= QUIET_RETRIES {
-            table.context.retries.borrow_mut().insert(table.name.clone(), error);
-            table.context.wake.notify_all();
-        }
-        let percent = 50 + (reactor.random_u64() % 100) as u32;
-        reactor.sleep(backoff.next_delay() * percent / 100).await;
+        failed = Some(error);
     }
     Ok(())
+}
+
+/// Awaits `attempt`, and reports why the previous one `failed` once the quiet time is over. That
+/// cannot wait for the attempt's end, which a throttled store delays for most of a minute.
+async fn report_if_slow<T>(
+    table: &Table,
+    began: Instant,
+    failed: Option<Error>,
+    mut attempt: Pin<&mut impl Future<Output = T>>,
+) -> T {
+    let context = &table.context;
+    if let Some(error) = failed {
+        let quiet = QUIET_RETRIES.saturating_sub(context.reactor.now() - began);
+        if let Ok(outcome) = context.reactor.timeout(quiet, attempt.as_mut()).await {
+            return outcome;
+        }
+        context.retries.borrow_mut().insert(table.name.clone(), error);
+        context.wake.notify_all();
+    }
+    attempt.await
 }
 
 async fn try_append(

@@ -598,7 +598,7 @@ impl Log {
         bytes: RangeInclusive<usize>,
         until: Offset,
     ) -> Option<Span> {
-        read::span::span(self, SpanRequest { from, until, bytes, at_least_one: false }).await
+        read::span::span(self, SpanRequest::new(from, until, bytes, false)).await
     }
 
     /// Finds the batches that [`Log::read`] would return, as far as they are in their file, but
@@ -613,7 +613,7 @@ impl Log {
         until: Offset,
         at_least_one: bool,
     ) -> Result<SpanReader, NoSpan> {
-        read::span::span_reader(self, SpanRequest { from, until, bytes, at_least_one }).await
+        read::span::span_reader(self, SpanRequest::new(from, until, bytes, at_least_one)).await
     }
 
     /// Returns the first record whose timestamp is `timestamp` or later; `None` when all are older.

@@ -402,7 +402,8 @@ impl Partition {
         from: Offset,
         bytes: RangeInclusive<usize>,
     ) -> Result<(FileRange, Offset), NoSpan> {
-        let span = self.log.span_reader(from, bytes, self.high_watermark().offset(), true).await?;
+        let until = self.high_watermark().offset();
+        let span = SpanReader::for_follower(&self.log, from, bytes, until).await?;
         let next_offset = span.next_offset();
         Ok((span.into_checked(reactor).await.map_err(|_| NoSpan::Fault)?, next_offset))
     }

@@ -5,11 +5,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::{io, iter};
 
-use ringlane_batch::Offset;
+use ringlane_batch::{Offset, stamp};
 use ringlane_reactor::sim::Options;
 use ringlane_reactor::{AddressReservation, OpenOptions, Reactor, Stream};
 use ringlane_storage::{
-    Log, LogConfig, LogManager, LogManagerConfig, NoSpan, ReadError, Recovered, SpanPiece,
+    Log, LogConfig, LogManager, LogManagerConfig, NoSpan, Origin, ReadError, Recovered, SpanPiece,
     SpanReader,
 };
 
@@ -103,6 +103,29 @@ fn a_span_has_exactly_the_batches_of_a_read() {
                     }
                     Err(why) => assert_eq!((why, read.next_offset), (NoSpan::Short, from)),
                 }
+            }
+        }
+    });
+}
+
+#[test]
+fn a_followers_span_ends_before_a_gap() {
+    run(|reactor| async move {
+        let len = batch(1).len();
+        let config = LogConfig { segment_bytes: 1 << 20, index_interval_bytes: 300, ..small() };
+        let log = create(&reactor, config).await;
+        for base in (0..40).step_by(2) {
+            let mut bytes = batch(1);
+            stamp(&mut bytes, Offset(base), EPOCH);
+            log.append(&mut bytes, EPOCH, Origin::Replication, 0).await.expect("a good disk");
+        }
+        durable(&log).await;
+        log.checkpoint().await.expect("a good disk");
+        for count in 1..20 {
+            let next = Offset(2 * count as i64 - 1);
+            for (max, until) in [(count * len, END), (1 << 20, next)] {
+                let span = SpanReader::for_follower(&log, Offset(0), 1..=max, until).await.unwrap();
+                assert_eq!((span.len(), span.next_offset()), (count * len, next));
             }
         }
     });

@@ -45,11 +45,41 @@ pub enum NoSpan {
 
 /// What a reader asks for.
 pub(crate) struct SpanRequest {
-    pub(crate) from: Offset,
-    pub(crate) until: Offset,
-    pub(crate) bytes: RangeInclusive<usize>,
+    from: Offset,
+    until: Offset,
+    bytes: RangeInclusive<usize>,
     /// The first batch may be larger.
-    pub(crate) at_least_one: bool,
+    at_least_one: bool,
+    /// The next offset must not skip a gap after the last batch. That takes one more header.
+    ends_before_gap: bool,
+}
+
+impl SpanRequest {
+    pub(crate) fn new(
+        from: Offset,
+        until: Offset,
+        bytes: RangeInclusive<usize>,
+        at_least_one: bool,
+    ) -> Self {
+        Self { from, until, bytes, at_least_one, ends_before_gap: false }
+    }
+}
+
+impl SpanReader {
+    /// Like [`Log::span_reader`] with `at_least_one`. The span's next offset is the log end offset
+    /// of a follower that has appended it, even if compaction has left a gap there.
+    ///
+    /// # Errors
+    /// As [`Log::span_reader`].
+    pub async fn for_follower(
+        log: &Log,
+        from: Offset,
+        bytes: RangeInclusive<usize>,
+        until: Offset,
+    ) -> Result<Self, NoSpan> {
+        let wanted = SpanRequest::new(from, until, bytes, true);
+        span_reader(log, SpanRequest { ends_before_gap: true, ..wanted }).await
+    }
 }
 
 /// See [`Log::span`].
@@ -147,9 +177,15 @@ async fn find_span(
     if wanted.at_least_one && limit - first.position <= PROBE_BYTES {
         source.approach(first.position..limit)?;
     }
-    let (end, next_offset) = span_end(log, source, &headers, &first, limit, wanted.until).await?;
+    let (end, mut next_offset) =
+        span_end(log, source, &headers, &first, limit, wanted.until).await?;
     if end < least_end {
         return Ok(Err(NoSpan::Short));
+    }
+    if wanted.ends_before_gap {
+        let (last, _) = span_end(log, source, &headers, &first, end - 1, wanted.until).await?;
+        let last = headers.header_at(last).await?.ok_or(io::ErrorKind::InvalidData)?;
+        next_offset = last.last.plus(1);
     }
     // Either compaction has left a gap, or a wrong length or offset delta has misled the search.
     if let Some(preceding) = preceding.filter(|_| first.base > wanted.from)
@@ -162,7 +198,7 @@ async fn find_span(
 }
 
 /// Returns the position and the offset after the last batch that ends by `limit` and before
-/// `until`.
+/// `until`. The offset may skip a gap, where the index leads straight to the following batch.
 async fn span_end(
     log: &Log,
     source: &Source,

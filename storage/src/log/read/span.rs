@@ -50,7 +50,7 @@ pub(crate) struct SpanRequest {
     bytes: RangeInclusive<usize>,
     /// The first batch may be larger.
     at_least_one: bool,
-    /// The next offset must not skip a gap after the last batch. That takes one more header.
+    /// The next offset must not skip a gap after the last batch. That takes a second index search.
     ends_before_gap: bool,
 }
 

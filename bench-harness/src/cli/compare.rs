@@ -574,6 +574,6 @@ fn the_default_comparisons_are_planned_to_take_under_an_hour() {
     for flags in ["", "--brokers 3 --tls", "--production", "--quick"] {
         assert!((15..60).contains(&minutes(flags)), "{flags}: {} min", minutes(flags));
     }
-    // For docs/benchmarks.md, this took 30 minutes.
+    // On two AMD EPYC cores, this took 30 minutes.
     assert!((26..=34).contains(&minutes("--production --rates")));
 }

@@ -174,12 +174,44 @@ impl Scheduler {
         }
         if bytes <= SMALL_COMMIT_BYTES {
             estimate.small_commit_ended(took);
+        } else {
+            estimate.large_commit_ended(took);
         }
         estimate.appended(now, 0);
         pacing.commit_ended();
         budget.commit_ended(estimate, now, bytes as u64, took);
         if self.is_fast() != estimate.is_fast() {
             self.is_fast.store(estimate.is_fast(), Ordering::Relaxed);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_queue_is_seen_before_there_are_small_commits() {
+        const LARGE: usize = 2 * SMALL_COMMIT_BYTES;
+        let us = Duration::from_micros;
+        let cases: [(&[(usize, u64)], u64); 5] = [
+            (&[(LARGE, 500), (LARGE, 10_000)], 5_000),
+            // The only small commit has waited in the queue.
+            (&[(LARGE, 500), (4096, 10_000)], 5_000),
+            // These may be the best that the device can do.
+            (&[(LARGE, 10_000), (LARGE, 12_000)], 23_000),
+            (&[(4096, 500), (LARGE, 10_000)], 5_000),
+            // Once the usual time is known, one lucky commit does not lower the limit.
+            (&[(LARGE, 500), (4096, 1000), (4096, 1000), (4096, 1000)], 7_000),
+        ];
+        for (commits, queued_after_us) in cases {
+            let scheduler = Scheduler::default();
+            for &(bytes, took_us) in commits {
+                scheduler.lock().pacing.commit_began(Instant::default());
+                scheduler.commit_ended(Instant::default(), bytes, us(took_us), None);
+            }
+            let queued_after = scheduler.lock().estimate.queued_after();
+            assert_eq!(queued_after, us(queued_after_us), "{commits:?}");
         }
     }
 }

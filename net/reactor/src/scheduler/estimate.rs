@@ -26,6 +26,8 @@ pub(crate) struct Estimate {
     service: Duration,
     /// How many small commits `service` rests on, up to [`FIRST_SAMPLES`].
     samples: u32,
+    /// The shortest of the commits that were too large for `service`.
+    shortest_large: Option<Duration>,
     /// Rises with commits that show a slow device, and falls with others. `None` before the first.
     slow_evidence: Option<u32>,
     append_rate: u64,
@@ -54,15 +56,22 @@ impl Estimate {
         self.samples = (self.samples + 1).min(FIRST_SAMPLES);
     }
 
+    pub(crate) fn large_commit_ended(&mut self, took: Duration) {
+        self.shortest_large = Some(self.shortest_large.unwrap_or(took).min(took));
+    }
+
     /// Returns from which duration on other I/O has delayed a small commit.
     pub(crate) fn delayed_after(&self) -> Duration {
-        (4 * self.service).max(self.service + Duration::from_micros(500))
+        delayed_after(self.service)
     }
 
     /// Returns from which duration on a write or a sync has waited in a queue.
     pub(crate) fn queued_after(&self) -> Duration {
-        let most = 4 * IDLE_SERVICE_MAX;
-        QUEUED_MIN + if self.service.is_zero() { most } else { self.delayed_after().min(most) }
+        let service = if self.service.is_zero() { IDLE_SERVICE_MAX } else { self.service };
+        // A broker that starts under a high load may never have a small commit. One would have
+        // taken no longer than the shortest large one.
+        let bound = self.shortest_large.filter(|_| self.samples < FIRST_SAMPLES);
+        QUEUED_MIN + delayed_after(service.min(bound.unwrap_or(service)).min(IDLE_SERVICE_MAX))
     }
 
     pub(crate) fn is_fast(&self) -> bool {
@@ -129,6 +138,10 @@ impl Estimate {
     pub(crate) fn queue_stood(&mut self) {
         self.had_standing_queue = true;
     }
+}
+
+fn delayed_after(service: Duration) -> Duration {
+    (4 * service).max(service + Duration::from_micros(500))
 }
 
 #[cfg(test)]

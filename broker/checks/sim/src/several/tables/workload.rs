@@ -50,6 +50,7 @@ const TOKEN: &str = "70707";
 
 /// A partition and an offset.
 type Place = (i32, i64);
+type Values = BTreeMap<Place, Vec<u8>>;
 
 #[derive(Clone, Default)]
 struct Lake {
@@ -103,12 +104,8 @@ impl Lake {
         operator.await;
         denial.await;
         drop(workers);
-        let expected = self.committed(&mut client).await;
         let last = settings("group.id=iceberg-last until.end=true");
-        while let Err(error) = work_until(&client, last.clone(), pending()).await {
-            tracing::info!("the last worker starts again: {error}");
-            client.back_off().await;
-        }
+        let expected = self.load_to_the_end(&mut client, &last).await;
         for (table, expected) in ["shop.lake", "shop.lake_dead_letters"].into_iter().zip(expected) {
             let rows = rows(&client, &last, table).await;
             let expected_places = Vec::from_iter(expected.keys().copied());
@@ -116,6 +113,28 @@ impl Lake {
             for (place, row) in rows.iter().filter(|(place, _)| expected[place].starts_with(b"{")) {
                 assert!(row.contains(TOKEN), "tables: {place:?} has lost its value: {row}");
             }
+        }
+    }
+
+    /// Runs a worker to the end of the topic, and returns what is [committed](Self::committed).
+    /// A batch whose produce has failed may become visible only now, when a replica rejoins the
+    /// ISR. The worker then runs again.
+    async fn load_to_the_end(&self, client: &mut Client, settings: &Settings) -> [Values; 2] {
+        let mut before = self.committed(client).await;
+        loop {
+            while let Err(error) = work_until(client, settings.clone(), pending()).await {
+                tracing::info!("the last worker starts again: {error}");
+                client.back_off().await;
+            }
+            let after = self.committed(client).await;
+            if after == before {
+                return after;
+            }
+            for (before, after) in before.iter().zip(&after) {
+                let is_kept = before.iter().all(|(place, value)| after.get(place) == Some(value));
+                assert!(is_kept, "tables: {TOPIC} has lost a committed record");
+            }
+            before = after;
         }
     }
 
@@ -162,7 +181,7 @@ impl Lake {
     }
 
     /// Returns the values of the records that can be converted, and those of the others.
-    async fn committed(&self, client: &mut Client) -> [BTreeMap<Place, Vec<u8>>; 2] {
+    async fn committed(&self, client: &mut Client) -> [Values; 2] {
         // That aborts a transaction that a failure has left open.
         while self.has_transactions
             && TransactionalProducer::begin(client, TOPIC, 10_000).await.is_err()

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use ringlane_batch::Codec;
-use ringlane_reactor::sim::{CrashKind, Options};
+use ringlane_reactor::sim::{CrashKind, DiskFaults, Options};
 use ringlane_wire::ErrorCode;
 
 use super::{TOPIC, all, create, insist, leader_and_follower};
@@ -41,8 +41,8 @@ fn forgetful(replicas: i16) -> (Brokers, i32) {
     brokers.set("producer.id.expiration.check.interval.ms=500");
     brokers.start();
     create(&mut brokers, replicas);
-    let (leader, _) = leader_and_follower(&mut brokers);
-    (brokers, leader)
+    let leader = brokers.wait_in_sync().into_iter().find(|it| it.topic == TOPIC);
+    (brokers, leader.and_then(|it| it.leader).expect("it is in sync"))
 }
 
 fn expire(brokers: &mut Brokers) {
@@ -71,6 +71,33 @@ fn a_new_producer_begins_at_0_however_late_and_often_its_next_batch_comes() {
     assert_eq!(send(&mut brokers, leader, producer, 1), RETRY);
     let results = [0, 1].map(|sequence| send(&mut brokers, leader, producer, sequence));
     assert_eq!(results, [Ok(0), Ok(1)]);
+}
+
+#[test]
+fn a_first_batch_that_meets_a_full_disk_is_not_overtaken() {
+    for first in [0, 1] {
+        let (mut brokers, leader) = forgetful(1);
+        let (producer, host) = (new_producer(&mut brokers), brokers.member(leader).host);
+        if first > 0 {
+            assert_eq!(send(&mut brokers, leader, producer, 0), Ok(0));
+            expire(&mut brokers);
+        }
+        let capacity_bytes = brokers.simulation.disk_bytes(host);
+        let full = DiskFaults { capacity_bytes, ..DiskFaults::default() };
+        brokers.simulation.set_disk_faults(host, full);
+        for len in [2000, 1] {
+            let batch = batch_of(&[vec![0; len]], Codec::None, None);
+            let spec = ProduceSpec { topic: TOPIC, partition: 0, acks: Acks::All, batch };
+            brokers.client_of(leader, async move |mut it| while it.produce(&spec).await.is_ok() {});
+        }
+        let refused = send(&mut brokers, leader, producer, first);
+        assert_eq!(refused, Err(ErrorCode::KAFKA_STORAGE_ERROR));
+        brokers.simulation.set_disk_faults(host, DiskFaults::default());
+        brokers.simulation.run_for(Duration::from_secs(2));
+        assert_eq!(send(&mut brokers, leader, producer, first + 1), RETRY);
+        let [retried, next] = [first, first + 1].map(|it| send(&mut brokers, leader, producer, it));
+        assert_eq!(next, Ok(retried.expect("there is room") + 1));
+    }
 }
 
 #[test]

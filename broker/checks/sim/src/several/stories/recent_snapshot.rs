@@ -283,6 +283,37 @@ fn a_fork_truncates_no_committed_record_until_the_operator_has_chosen() {
     }
 }
 
+/// The lagging replica has left the ISR before the snapshot, and still copies "two" after it.
+#[test]
+fn a_lagging_replica_that_takes_over_makes_no_other_truncate() {
+    let mut brokers = cluster(2, &[]);
+    let leader = state(&mut brokers).leader.expect("it is in sync");
+    let lagging = if leader == 2 { 3 } else { 2 };
+    // It cannot rejoin while it does not reach the controller.
+    brokers.cut(lagging, 1);
+    brokers.simulation.run_for(SETTLE * 2);
+    let snapshots = REPLICAS.map(|node| Backup::take(&brokers, node));
+    assert!(takes(&mut brokers, leader, Acks::All, "two"));
+    brokers.simulation.run_for(SETTLE);
+    brokers.crash(lagging, CrashKind::Power);
+    brokers.heal();
+    assert!(takes(&mut brokers, leader, Acks::All, "three"));
+    brokers.simulation.run_for(SETTLE);
+    let members = Vec::from_iter(REPLICAS.into_iter().filter(|node| *node != lagging));
+    crash_together(&mut brokers, &members);
+    let restored = state(&mut brokers).in_sync[0];
+    start_on(&mut brokers, restored, &snapshots);
+    assert_eq!(state(&mut brokers).leader, Some(restored));
+    brokers.boot(lagging);
+    brokers.simulation.run_for(SETTLE);
+    assert_eq!(state(&mut brokers).leader, Some(lagging));
+    assert!(takes(&mut brokers, lagging, Acks::All, "fork"));
+    brokers.start();
+    brokers.simulation.run_for(SETTLE);
+    assert!(has_fault(&mut brokers, "committed records that another replica keeps"));
+    assert!(!REPLICAS.iter().any(|node| has_saved(&brokers, *node, "three")));
+}
+
 /// The leader was below the minimum, so its own records are not committed.
 #[test]
 fn a_member_of_the_elr_ends_a_fork_by_itself() {

@@ -140,9 +140,11 @@ fn find<'a>(
 pub(crate) fn sync(groups: &mut Groups, request: &SyncRequest, now: Now) -> Effects {
     let (result, mut effects) = write(groups, &request.group_id, now, |group, cx| {
         let (member, classic) = find(group, &request.identity, request.generation)?;
-        let (current, protocol) = (&member.current, &classic.protocols[0].name);
+        // A member that joined before the group's upgrade was told the classic group's choice.
+        let protocol = request.protocol_name.as_ref().unwrap_or(&classic.protocols[0].name);
+        let current = &member.current;
         if request.protocol_type.as_ref().is_some_and(|it| it != PROTOCOL_TYPE)
-            || request.protocol_name.as_ref().is_some_and(|it| it != protocol)
+            || !classic.protocols.iter().any(|it| it.name == *protocol)
         {
             return Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL.into());
         }

@@ -118,6 +118,32 @@ fn a_cooperative_member_keeps_partitions_through_an_upgrade_in_a_rebalance() {
     assert_eq!((rejoin(&mut world, &mut old), world.beat(&mut new)), (vec![0, 2], vec![1, 3]));
 }
 
+/// KAFKA-21719.
+#[test]
+fn a_sync_after_an_upgrade_may_name_any_assignor_of_its_member() {
+    let mut world = World::new();
+    let protocols = vec![("range", SUBSCRIPTION), ("cooperative-sticky", SUBSCRIPTION)];
+    let mut old = Client { protocols, ..Client::default() };
+    rejoin(&mut world, &mut old);
+    world.beat(&mut member("new"));
+    let errors = ["cooperative-sticky", "roundrobin"].map(|name| {
+        let request = SyncRequest {
+            token: world.shell.token(),
+            group_id: GROUP.to_owned(),
+            identity: old.identity.clone(),
+            generation: Generation(old.generation),
+            protocol_type: None,
+            protocol_name: Some(name.to_owned()),
+            assignments: Vec::new(),
+        };
+        let effects = world.shell.groups.sync(&request, world.shell.now);
+        world.shell.take(effects);
+        world.shell.settle();
+        world.shell.synced(request.token).unwrap_err()
+    });
+    assert_eq!(errors, [GroupError::RebalanceInProgress, GroupError::InconsistentGroupProtocol]);
+}
+
 #[test]
 fn a_conversion_that_is_not_stored_is_rolled_back() {
     let (mut world, old) = classic_group();

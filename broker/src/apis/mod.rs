@@ -24,7 +24,7 @@ mod peer;
 mod records;
 mod scatter;
 mod security;
-mod share;
+pub(crate) mod share;
 mod spans;
 mod telemetry;
 mod throttle;

@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use ringlane_batch::TopicId;
-use ringlane_controller::ClusterImage;
+use ringlane_controller::{ClusterImage, MetadataLevel};
 
 use super::OFFSETS_TOPIC;
 use crate::config::{BrokerConfig, GroupSettings, TopicConfig};
@@ -109,6 +109,10 @@ impl Metadata for ImageView {
 
     fn assignors(&self) -> &[Assignor] {
         &self.assignors
+    }
+
+    fn stores_origins(&self) -> bool {
+        self.image.metadata_level() >= MetadataLevel::V11
     }
 
     fn batch_bytes_max(&self) -> usize {

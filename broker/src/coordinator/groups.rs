@@ -20,6 +20,11 @@ pub(super) const BATCH_BYTES_MAX: usize = 100 << 20;
 
 /// Returns the settings of the group coordinator.
 pub(crate) fn group_config(config: &BrokerConfig) -> GroupConfig {
+    let offsets_retention_ms = i64::from(config.offsets_retention_minutes) * 60_000;
+    let offsets_retention_max_ms = match config.was_given("offsets.retention.minutes") {
+        true => offsets_retention_ms,
+        false => GroupConfig::default().offsets_retention_max_ms,
+    };
     GroupConfig {
         min_session_timeout_ms: config.group_min_session_timeout_ms,
         max_session_timeout_ms: config.group_max_session_timeout_ms,
@@ -28,7 +33,8 @@ pub(crate) fn group_config(config: &BrokerConfig) -> GroupConfig {
         pending_members_max: config.group_pending_members_max as usize,
         groups_max: config.groups_per_partition_max as usize,
         offset_metadata_max_bytes: config.offset_metadata_max_bytes as usize,
-        offsets_retention_ms: i64::from(config.offsets_retention_minutes) * 60_000,
+        offsets_retention_ms,
+        offsets_retention_max_ms,
         offsets_retention_check_interval_ms: config.offsets_retention_check_interval_ms as u64,
     }
 }

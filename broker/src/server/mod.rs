@@ -36,6 +36,7 @@ mod memory;
 mod metrics;
 mod metrics_endpoint;
 mod mirror_metrics;
+mod offset_expiry;
 mod preflight;
 mod probes;
 mod progress_metrics;

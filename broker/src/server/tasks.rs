@@ -91,6 +91,7 @@ tasks! {
     "share cleanup"       Every  Background  Serving   AtExit        share::remove_deleted_topics;
     "retention"           Every  Background  Serving   AtExit        retention::run;
     "producer expiry"     Every  Background  Serving   AtExit        producer_expiry::run;
+    "offset expiry"       Every  Background  Serving   AtExit        super::offset_expiry::run;
     "limit warnings"      Every  Background  Serving   AtExit        super::limit_usage::watch;
     "tiering"             Every  Replication Serving   AtExit        tiering::run;
     "log end reports"     Every  Replication Serving   AtExit        cluster::report_log_ends;

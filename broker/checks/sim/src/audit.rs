@@ -100,6 +100,7 @@ fn still_true(mut ledger: Ledger, now: &BTreeMap<String, crate::oracle::TopicFac
     let gone = |name: &String| now[name].state != Created;
     ledger.partitions.retain(|(topic, _), _| !gone(topic));
     for (name, facts) in &mut ledger.topics {
+        facts.added = now[name].added;
         if facts.state == Created && gone(name) {
             facts.state = Deleting;
         }

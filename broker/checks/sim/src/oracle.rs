@@ -42,6 +42,8 @@ impl RecordId {
 pub struct TopicFacts {
     /// How many partitions it was created with.
     pub partitions: i32,
+    /// How many more were asked for.
+    pub added: i32,
     /// Whether its acknowledgements mean that the record is on disk.
     pub durable: bool,
     /// How far its life has come, as its owner was told.
@@ -177,9 +179,16 @@ impl Oracle {
 
     /// A topic is asked for.
     pub fn creating(&self, name: &str, partitions: i32, durable: bool) {
-        let facts = TopicFacts { partitions, durable, state: TopicState::Creating };
+        let facts = TopicFacts { partitions, added: 0, durable, state: TopicState::Creating };
         let before = self.0.borrow_mut().topics.insert(name.to_owned(), facts);
         assert!(before.is_none(), "names are not used again");
+    }
+
+    /// Partitions are asked for, up to a total of `count`.
+    pub fn widening(&self, name: &str, count: i32) {
+        let mut ledger = self.0.borrow_mut();
+        let facts = ledger.topics.get_mut(name).expect("it was asked for");
+        facts.added = count - facts.partitions;
     }
 
     /// A topic's owner learned how far its life has come.

@@ -40,6 +40,7 @@ mod tables;
 #[cfg(test)]
 mod tests;
 mod watcher;
+mod widening;
 
 use std::collections::BTreeMap;
 use std::future::Future;

@@ -14,7 +14,8 @@ use ringlane_wire::{ErrorCode, Uuid};
 
 use super::resolved::{Mismatch, Resolved};
 use crate::apis::{Handled, Request, groups};
-use crate::group::{Effects, Groups};
+use crate::cluster;
+use crate::group::{Effects, Groups, Now};
 use crate::security::{Operation, Resource};
 use crate::shard::Shard;
 
@@ -164,23 +165,71 @@ async fn fetch(
     require_stable: bool,
 ) -> Fetched {
     let (name, member_id) = (group_id.to_owned(), member_id.map(str::to_owned));
-    let look = move |groups: &mut Groups, _| {
-        let valid = groups.validate_fetch(&name, member_id.as_deref(), member_epoch);
-        let found = valid.map(|()| match wanted {
-            Some(wanted) => look_up(groups, &name, wanted, require_stable),
-            None => everything(groups, &name, require_stable),
-        });
-        (found, Effects::default())
-    };
-    let looked = match require_stable {
-        true => groups::with_latest(shard, group_id, look).await,
-        false => groups::with(shard, group_id, look).await,
-    };
-    let (error_code, topics) = match looked.flatten() {
+    let question = Question { group_id: name, member_id, member_epoch, wanted, require_stable };
+    let (error_code, topics) = match ask(shard, question).await {
         Ok(topics) => (ErrorCode::NONE, topics),
         Err(error_code) => (error_code, Vec::new()),
     };
     Fetched { group_id: group_id.to_owned(), error_code, topics }
+}
+
+/// What a request asks of one group's coordinator.
+struct Question {
+    group_id: String,
+    member_id: Option<String>,
+    member_epoch: i32,
+    wanted: Option<Vec<WantedTopic>>,
+    require_stable: bool,
+}
+
+enum Reply {
+    Offsets(Result<Vec<StoredTopic>, ErrorCode>),
+    /// The client names a partition that this broker may not have heard of yet.
+    NeedsMetadata(Question),
+}
+
+async fn ask(shard: &Rc<Shard>, mut question: Question) -> Result<Vec<StoredTopic>, ErrorCode> {
+    let (group_id, mut has_caught_up) = (question.group_id.clone(), false);
+    loop {
+        let require_stable = question.require_stable;
+        let look = move |groups: &mut Groups, now| question.answer(groups, has_caught_up, now);
+        let reply = match require_stable {
+            true => groups::with_latest(shard, &group_id, look).await?,
+            false => groups::with(shard, &group_id, look).await?,
+        };
+        question = match reply {
+            Reply::Offsets(found) => return found,
+            Reply::NeedsMetadata(question) => question,
+        };
+        // Without an offset, a consumer would skip the first records of an added partition.
+        let caught_up = Box::pin(cluster::catch_up(shard)).await;
+        caught_up.map_err(|_| ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)?;
+        has_caught_up = true;
+    }
+}
+
+impl Question {
+    fn answer(self, groups: &mut Groups, has_caught_up: bool, now: Now) -> (Reply, Effects) {
+        let (id, member_id) = (self.group_id.as_str(), self.member_id.as_deref());
+        if let Err(error_code) = groups.validate_fetch(id, member_id, self.member_epoch) {
+            return (Reply::Offsets(Err(error_code)), Effects::default());
+        }
+        let allowed = self.wanted.iter().flatten().filter(|topic| topic.error_code.is_none());
+        let is_beyond_view = |topic: &WantedTopic| {
+            let last = topic.partitions.iter().max();
+            last.is_some_and(|last| groups.is_beyond_view(id, &topic.name, *last))
+        };
+        if !has_caught_up && allowed.clone().any(is_beyond_view) {
+            return (Reply::NeedsMetadata(self), Effects::default());
+        }
+        let names = Vec::from_iter(allowed.map(|topic| topic.name.as_str()));
+        let effects = groups.note_fetch(id, &names, now);
+        let topics = match self.wanted {
+            Some(wanted) => look_up(groups, id, wanted, self.require_stable),
+            None => everything(groups, id, self.require_stable),
+        };
+        (Reply::Offsets(Ok(topics)), effects)
+    }
 }
 
 /// Returns the offsets that are asked for. With `require_stable` those that a commit is about to

@@ -18,7 +18,7 @@ use crate::shard::Shard;
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns the bounds of those partitions whose leader responds.
-pub(super) async fn in_cluster(shard: &Rc<Shard>, topic: &Topic, partitions: &[i32]) -> Bounds {
+pub(crate) async fn in_cluster(shard: &Rc<Shard>, topic: &Topic, partitions: &[i32]) -> Bounds {
     let mut by_leader = SortedMap::<BrokerId, Vec<i32>>::new();
     for &index in partitions {
         if let Some(leader) = topic.partition(PartitionIndex(index)).and_then(|it| it.leader) {

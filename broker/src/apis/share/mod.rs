@@ -7,7 +7,7 @@ pub(super) mod delete_offsets;
 pub(super) mod delete_state;
 pub(super) mod describe_offsets;
 pub(super) mod initialize_state;
-pub(super) mod log_bounds;
+pub(crate) mod log_bounds;
 mod queues;
 pub(super) mod read_state;
 pub(super) mod read_state_summary;

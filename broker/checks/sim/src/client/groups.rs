@@ -159,11 +159,18 @@ impl Client {
         topic: &str,
         partition: i32,
     ) -> Result<Option<i64>, Failure> {
-        let topics = vec![OffsetFetchRequestTopics {
-            name: topic,
-            partition_indexes: vec![partition],
-            ..Default::default()
-        }];
+        Ok(self.committed_in(group, topic, vec![partition]).await?[0])
+    }
+
+    /// Like [`Self::committed`], for several partitions in one request.
+    pub(crate) async fn committed_in(
+        &mut self,
+        group: &str,
+        topic: &str,
+        partition_indexes: Vec<i32>,
+    ) -> Result<Vec<Option<i64>>, Failure> {
+        let topics =
+            vec![OffsetFetchRequestTopics { name: topic, partition_indexes, ..Default::default() }];
         let asked =
             OffsetFetchRequestGroup { group_id: group, topics: Some(topics), ..Default::default() };
         let request =
@@ -171,9 +178,11 @@ impl Client {
         let frame = self.ask_coordinator(group, &request).await?;
         let response = decode::<OffsetFetchRequest<'_>>(&frame);
         check(response.groups[0].error_code)?;
-        let found = &response.groups[0].topics[0].partitions[0];
-        check(found.error_code)?;
-        Ok((found.committed_offset >= 0).then_some(found.committed_offset))
+        let offsets = response.groups[0].topics[0].partitions.iter().map(|found| {
+            check(found.error_code)?;
+            Ok((found.committed_offset >= 0).then_some(found.committed_offset))
+        });
+        offsets.collect()
     }
 
     /// The ids of all groups.

@@ -20,7 +20,9 @@ pub fn check(ledger: &Ledger, found: &Found) -> Result<(), Violation> {
             (TopicState::Deleted, Some(_)) => {
                 return Err(violated!("{name}: it was deleted and is back"));
             }
-            (_, Some(partitions)) if *partitions != facts.partitions => {
+            (_, Some(partitions))
+                if !(0..=facts.added).contains(&(partitions - facts.partitions)) =>
+            {
                 return Err(violated!("{name}: {partitions} partitions, not {}", facts.partitions));
             }
             _ => {}

@@ -17,7 +17,7 @@ fn commit() -> (String, (String, i32)) {
 /// Three records of an idempotent producer, acknowledged and read, and a committed offset; all found.
 fn facts() -> (Ledger, Found) {
     let mut ledger = Ledger::default();
-    let topic = TopicFacts { partitions: 1, durable: true, state: TopicState::Created };
+    let topic = TopicFacts { partitions: 1, added: 0, durable: true, state: TopicState::Created };
     ledger.topics.insert("topic".into(), topic);
     let facts = PartitionFacts {
         acknowledged: (0..3).map(|offset| (offset, RecordId(offset as u64))).collect(),

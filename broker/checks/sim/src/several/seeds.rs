@@ -284,6 +284,7 @@ impl Clients {
         super::library::start(brokers, &work, replicas);
         super::managed::start(brokers, &work, replicas_max);
         growing::start(brokers, &work, faults);
+        super::widening::start(brokers, &work, replicas);
         if let Some(rng) = super::tables::draw(brokers.simulation.seed()) {
             super::tables::start(brokers, &work, replicas, shop.is_some(), rng);
         }

@@ -28,6 +28,7 @@ mod follower_catches_up;
 mod follower_fences_an_old_leader;
 mod follower_high_watermark;
 mod full_links;
+mod group_offsets;
 mod groups_go_on;
 mod handover;
 mod hung_disk;

@@ -10,7 +10,8 @@ use super::effects::{Answer, Append, AppendId, CommitOutcome, Effects};
 use super::error::{AppendError, GroupError};
 use super::events;
 use super::metadata::GroupType;
-use super::offsets::StoredOffset;
+use super::offsets::{Removal, StoredOffset};
+use super::origins::OriginChanges;
 use super::records::{CommittedOffset, GroupRecord, Record};
 use super::request::{Now, RequestToken};
 use super::transactions::Producer;
@@ -31,14 +32,12 @@ enum Carries {
     Metadata(OnPersisted),
     /// Committed offsets, and the answer.
     Commit(Commit),
+    /// New origins.
+    Origins(OriginChanges),
     /// Tombstones of offsets; `deleting` when the group's own follows.
-    Forget { partitions: Vec<(String, i32)>, deleting: bool },
+    Forget { removal: Removal, deleting: bool },
     /// Tombstones of offsets that somebody wants deleted, and the answer.
-    DeleteOffsets {
-        token: RequestToken,
-        partitions: Vec<(String, i32)>,
-        outcomes: Vec<Option<GroupError>>,
-    },
+    DeleteOffsets { token: RequestToken, removal: Removal, outcomes: Vec<Option<GroupError>> },
     /// The group's tombstone; somebody waits, unless the group has expired.
     Delete(Option<RequestToken>),
 }
@@ -72,17 +71,21 @@ impl InFlight {
         Self::new(group_id, Carries::Commit(commit))
     }
 
-    pub(super) fn forget(group_id: String, partitions: Vec<(String, i32)>, deleting: bool) -> Self {
-        Self::new(group_id, Carries::Forget { partitions, deleting })
+    pub(super) fn origins(group_id: String, changes: OriginChanges) -> Self {
+        Self::new(group_id, Carries::Origins(changes))
+    }
+
+    pub(super) fn forget(group_id: String, removal: Removal, deleting: bool) -> Self {
+        Self::new(group_id, Carries::Forget { removal, deleting })
     }
 
     pub(super) fn delete_offsets(
         group_id: String,
         token: RequestToken,
-        partitions: Vec<(String, i32)>,
+        removal: Removal,
         outcomes: Vec<Option<GroupError>>,
     ) -> Self {
-        Self::new(group_id, Carries::DeleteOffsets { token, partitions, outcomes })
+        Self::new(group_id, Carries::DeleteOffsets { token, removal, outcomes })
     }
 
     pub(super) fn delete(group_id: String, token: Option<RequestToken>) -> Self {
@@ -103,7 +106,10 @@ impl InFlight {
             Carries::Commit(commit) => Some(Answer::Commit(commit.token, Err(error))),
             Carries::Delete(token) => token.map(|token| Answer::Delete(token, Err(error))),
             Carries::DeleteOffsets { token, .. } => Some(Answer::DeleteOffsets(token, Err(error))),
-            Carries::Writes | Carries::Metadata(_) | Carries::Forget { .. } => None,
+            Carries::Writes
+            | Carries::Metadata(_)
+            | Carries::Origins(_)
+            | Carries::Forget { .. } => None,
         }
     }
 }
@@ -201,11 +207,16 @@ impl Groups {
             Carries::Commit(commit) => {
                 effects.answers.push(self.settle_commit(group_id, commit, stored));
             }
-            Carries::Forget { partitions, deleting } => {
-                self.settle_forget(group_id, &partitions, deleting, result);
+            Carries::Origins(changes) => {
+                if let Some(entry) = self.entries.get_mut(group_id) {
+                    entry.offsets.origins.settle(changes, result);
+                }
             }
-            Carries::DeleteOffsets { token, partitions, outcomes } => {
-                self.settle_forget(group_id, &partitions, false, result);
+            Carries::Forget { removal, deleting } => {
+                self.settle_forget(group_id, removal, deleting, result);
+            }
+            Carries::DeleteOffsets { token, removal, outcomes } => {
+                self.settle_forget(group_id, removal, false, result);
                 let deleted = result.map(|()| outcomes).map_err(AppendError::for_metadata);
                 effects.answers.push(Answer::DeleteOffsets(token, deleted));
             }
@@ -231,17 +242,22 @@ impl Groups {
                 entry.offsets.insert(topic, partition, offset, producer);
             }
         }
+        // The client repeats the commit, which writes the origins again.
+        let complete = match entry.offsets.origins.is_stored() {
+            true => Ok(outcomes),
+            false => Err(GroupError::CoordinatorNotAvailable),
+        };
         if let (Some(producer), Ok(at)) = (producer, stored) {
             self.join_transaction(group_id, producer.id, at);
         }
         self.forget_if_pristine(group_id);
-        Answer::Commit(token, stored.map(|_| outcomes).map_err(AppendError::for_commit))
+        Answer::Commit(token, stored.map_err(AppendError::for_commit).and(complete))
     }
 
     fn settle_forget(
         &mut self,
         group_id: &str,
-        partitions: &[(String, i32)],
+        removal: Removal,
         deleting: bool,
         result: Result<(), AppendError>,
     ) {
@@ -249,9 +265,10 @@ impl Groups {
         let Some(entry) = self.entries.get_mut(group_id) else { return };
         match result {
             Ok(()) => {
-                for (topic, partition) in partitions {
+                for (topic, partition) in &removal.partitions {
                     entry.offsets.remove(topic, *partition);
                 }
+                entry.offsets.origins.apply(removal.origins);
                 self.forget_if_pristine(group_id);
             }
             Err(error) if deleting => entry.deletion_failed = Some(error.for_metadata()),

@@ -9,7 +9,9 @@ use super::classic::GroupState;
 use super::coordinator::Groups;
 use super::effects::{Answer, AppendId, CommitOutcome, Effects};
 use super::error::{GroupError, classic_error};
+use super::metadata::GroupType;
 use super::offsets::CommitRequest;
+use super::origins;
 use super::records::{CommittedOffset, Record, encode_offset_key};
 use super::request::{Generation, Now};
 use super::transactions::{Marker, Producer};
@@ -93,6 +95,9 @@ impl Groups {
             effects.answers.push(Answer::Commit(token, Ok(outcomes)));
             return effects;
         }
+        let mut topics = Vec::from_iter(offsets.iter().map(|(topic, ..)| topic));
+        topics.dedup();
+        self.begin_reading(&group_id, &topics, now, &mut effects);
         let entry = self.entries.get_mut(&group_id).expect("admitted");
         for (topic, partition, ..) in &offsets {
             entry.offsets.begin_commit(topic, *partition);
@@ -123,7 +128,7 @@ impl Groups {
                     GroupError::IllegalGeneration
                 });
             }
-            self.create(id, now)?;
+            self.create(id, now, effects)?;
             // Made for these offsets: there is no member to check or to keep.
             return Ok(());
         }
@@ -142,7 +147,7 @@ impl Groups {
         }
         if !self.entries.contains_key(id) {
             // Nobody had joined it, so it was forgotten.
-            self.create(id, now)?;
+            self.create(id, now, effects)?;
         }
         let offsets = self.entries.get(id).map(|entry| &entry.offsets);
         match producer {
@@ -192,8 +197,51 @@ impl Groups {
         self.markers.retain(|(_, next)| first.is_some_and(|first| first < *next));
     }
 
-    /// The stored offset of one partition; none if there is none (the wire says -1), or no such
-    /// group.
+    /// Notes an OffsetFetch for these topics. The group begins to read those that its members
+    /// subscribe to: they may skip records from now on, and commit only much later.
+    pub fn note_fetch(&mut self, group_id: &str, topics: &[&str], now: Now) -> Effects {
+        let mut effects = Effects::default();
+        if let Some(entry) = self.entries.get(group_id) {
+            let consumed = topics.iter().copied().filter(|topic| entry.group.consumes(topic));
+            self.begin_reading(group_id, &Vec::from_iter(consumed), now, &mut effects);
+        }
+        effects
+    }
+
+    /// Returns whether the offset of this partition depends on metadata that is newer than the
+    /// coordinator's view, if there is any. Clients may learn of a partition first.
+    pub fn is_beyond_view(&self, group_id: &str, name: &str, partition: i32) -> bool {
+        let Some(entry) = self.entries.get(group_id) else { return false };
+        let topic = self.metadata.topic(name);
+        self.metadata.stores_origins()
+            && topic.is_none_or(|topic| partition >= topic.partition_count)
+            && (entry.group.consumes(name)
+                || topic.is_some_and(|topic| entry.offsets.origins.of(topic).is_some()))
+    }
+
+    /// Stores an origin for those of `topics` that have none.
+    pub(super) fn begin_reading(
+        &mut self,
+        group_id: &str,
+        topics: &[impl AsRef<str>],
+        now: Now,
+        effects: &mut Effects,
+    ) {
+        let entry = self.entries.get_mut(group_id).expect("the caller knows the group");
+        let has_offsets = !entry.group.is_dead() && entry.group.group_type() != GroupType::Share;
+        if !has_offsets || !self.metadata.stores_origins() {
+            return;
+        }
+        let topics = topics.iter().filter_map(|name| self.metadata.topic(name.as_ref()));
+        let changes = entry.offsets.origins.begin(topics, now.wall_clock_ms);
+        let records = Vec::from_iter(origins::records(group_id, &changes));
+        if !records.is_empty() {
+            self.append(records, InFlight::origins(group_id.to_owned(), changes), effects);
+        }
+    }
+
+    /// The offset of one partition: the stored one, or 0 in a partition that was added under the
+    /// group. None if there is neither (the wire says -1), or no such group.
     pub fn committed(
         &self,
         group_id: &str,
@@ -215,7 +263,7 @@ impl Groups {
         self.entries.get(group_id).into_iter().flat_map(|entry| entry.offsets.pending())
     }
 
-    /// All stored offsets of a group, ordered by topic and partition; none for an unknown group.
+    /// All offsets of a group, the stored ones first and in order; none for an unknown group.
     pub fn all_committed(
         &self,
         group_id: &str,

@@ -23,12 +23,15 @@ pub struct GroupConfig {
     /// not joined with it.
     pub pending_members_max: usize,
     /// `ringlane.group.max.groups.per.partition`: groups of one `__consumer_offsets` partition.
-    /// Beyond it a new group is refused with COORDINATOR_NOT_AVAILABLE, which clients retry.
+    /// Beyond it a new group replaces an abandoned one, or is refused with
+    /// COORDINATOR_NOT_AVAILABLE, which clients retry.
     pub groups_max: usize,
     /// `offset.metadata.max.bytes` (counted, as Kafka does, in UTF-16 code units).
     pub offset_metadata_max_bytes: usize,
     /// `offsets.retention.minutes`, in milliseconds.
     pub offsets_retention_ms: i64,
+    /// Until then an offset stays while its partition has the records after it.
+    pub offsets_retention_max_ms: i64,
     /// `offsets.retention.check.interval.ms`
     pub offsets_retention_check_interval_ms: u64,
 }
@@ -44,6 +47,7 @@ impl Default for GroupConfig {
             groups_max: 100_000,
             offset_metadata_max_bytes: 4_096,
             offsets_retention_ms: 7 * 24 * 60 * 60 * 1_000,
+            offsets_retention_max_ms: 365 * 24 * 60 * 60 * 1_000,
             offsets_retention_check_interval_ms: 600_000,
         }
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use ringlane_batch::ProducerId;
-use ringlane_reactor::{ClockSteps, Instant};
+use ringlane_reactor::Instant;
 
 use super::appends::InFlight;
 use super::classic::{ClassicGroup, Turn};
@@ -15,6 +15,7 @@ use super::effects::{Answer, AppendId, Effects};
 use super::entry::Entry;
 use super::error::{AppendError, GroupError};
 use super::events;
+use super::expiry::Search;
 use super::job::{FinishedJob, Job, Jobs};
 use super::metadata::{GroupType, Metadata, NoTopics};
 use super::request::{
@@ -44,11 +45,9 @@ pub struct Groups {
     pub(super) transactions: BTreeMap<ProducerId, BTreeSet<String>>,
     /// Ends of transactions, each with the first append that was asked for after it.
     pub(super) markers: Vec<(Marker, AppendId)>,
-    /// When expired offsets are looked for next, and behind which group.
+    /// When expired offsets are looked for next.
     pub(super) expiry_at: Instant,
-    pub(super) expiry_cursor: Option<String>,
-    pub(super) is_expiry_paused: bool,
-    pub(super) clock_steps: ClockSteps,
+    pub(super) search: Search,
     /// Deleted topics whose offsets are still being removed, each with the last group that is done.
     pub(super) deleted_topics: VecDeque<(Vec<String>, String)>,
     pub(super) removal_at: Instant,
@@ -79,9 +78,7 @@ impl Groups {
             transactions: BTreeMap::new(),
             markers: Vec::new(),
             expiry_at: now.instant + interval,
-            expiry_cursor: None,
-            is_expiry_paused: false,
-            clock_steps: ClockSteps::default(),
+            search: Search::default(),
             deleted_topics: VecDeque::new(),
             removal_at: now.instant,
         }
@@ -166,7 +163,7 @@ impl Groups {
             }
             _ if !request.identity.member_id.is_empty() => return Err(GroupError::UnknownMemberId),
             Some(_) => events::reset_to_classic(self, id, now, effects),
-            None => self.create(id, now)?,
+            None => self.create(id, now, effects)?,
         }
         Ok(GroupType::Classic)
     }
@@ -279,8 +276,13 @@ impl Groups {
     }
 
     /// Makes an Empty group.
-    pub(super) fn create(&mut self, id: &str, now: Now) -> Result<(), GroupError> {
-        if self.entries.len() >= self.config.groups_max {
+    pub(super) fn create(
+        &mut self,
+        id: &str,
+        now: Now,
+        effects: &mut Effects,
+    ) -> Result<(), GroupError> {
+        if self.entries.len() >= self.config.groups_max && !self.evict_abandoned(now, effects) {
             return Err(GroupError::CoordinatorNotAvailable);
         }
         let before =

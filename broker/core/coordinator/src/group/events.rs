@@ -40,7 +40,7 @@ pub(crate) fn write<K: Variant, T>(
     act: impl FnOnce(&mut ModernGroup<K>, &mut Context<'_>) -> Result<T, Error>,
 ) -> Written<T> {
     let mut effects = Effects::default();
-    if let Err(error) = prepare::<K>(groups, id, creates, now) {
+    if let Err(error) = prepare::<K>(groups, id, creates, now, &mut effects) {
         return (Err(error), effects);
     }
     let (entry, mut cx) = open(groups, id, K::TYPE, now);
@@ -84,6 +84,7 @@ fn prepare<K: Variant>(
     id: &str,
     creates: bool,
     now: Now,
+    effects: &mut Effects,
 ) -> Result<(), Error> {
     if !creates {
         read::<K>(groups, id)?;
@@ -95,7 +96,7 @@ fn prepare<K: Variant>(
             "The group's last change could not be written to __consumer_offsets; retry.",
         )),
         Some(_) => Ok(()),
-        None => groups.create(id, now).map_err(|_| {
+        None => groups.create(id, now, effects).map_err(|_| {
             unavailable("Too many groups: see ringlane.group.max.groups.per.partition.")
         }),
     }

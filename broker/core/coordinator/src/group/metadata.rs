@@ -177,6 +177,11 @@ pub trait Metadata: Debug + Send + Sync + UnwindSafe + RefUnwindSafe {
         &[Assignor::Uniform, Assignor::Range]
     }
 
+    /// Returns whether every coordinator can read the records that let added partitions start at 0.
+    fn stores_origins(&self) -> bool {
+        false
+    }
+
     /// Returns the size of the largest batch that `__consumer_offsets` accepts.
     fn batch_bytes_max(&self) -> usize {
         1 << 20

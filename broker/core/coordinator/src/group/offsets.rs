@@ -1,4 +1,4 @@
-//! A group's committed offsets: what is stored, what is on its way, and what has expired.
+//! A group's committed offsets: what is stored, what is on its way, and what a removal changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +7,8 @@ use ringlane_batch::{Offset, TopicId};
 use super::config::GroupConfig;
 use super::error::GroupError;
 use super::metadata::Metadata;
-use super::records::CommittedOffset;
+use super::origins::{FIRST_RECORD, OriginChanges, Origins};
+use super::records::{CommittedOffset, Origin};
 use super::request::{Generation, MemberIdentity, Now, RequestToken};
 use super::transactions::{Marker, Producer, Transactions};
 
@@ -81,6 +82,31 @@ pub(super) enum Expiry {
     AfterCommitAnd(i64),
 }
 
+impl Expiry {
+    /// Returns from when the retention of an offset with this commit time counts.
+    pub(super) fn start_ms(self, committed_ms: i64) -> i64 {
+        match self {
+            Self::Never | Self::AfterCommit => committed_ms,
+            Self::After(since_ms) => since_ms,
+            Self::AfterCommitAnd(since_ms) => since_ms.max(committed_ms),
+        }
+    }
+}
+
+/// The offsets and origins that one append removes.
+#[derive(Debug, Default)]
+pub(super) struct Removal {
+    /// In order.
+    pub(super) partitions: Vec<(String, i32)>,
+    pub(super) origins: OriginChanges,
+}
+
+impl Removal {
+    pub(super) fn has_offset_of(&self, topic: &str) -> bool {
+        self.partitions.binary_search_by(|(name, _)| name.as_str().cmp(topic)).is_ok()
+    }
+}
+
 /// An offset with the place of its record in the log.
 #[derive(Clone, Debug)]
 pub(super) struct StoredOffset {
@@ -107,6 +133,7 @@ pub(super) struct Offsets {
     transactions: Transactions,
     /// Commits whose records are being written.
     pending: BTreeMap<(String, i32), usize>,
+    pub(super) origins: Origins,
 }
 
 impl Offsets {
@@ -118,12 +145,12 @@ impl Offsets {
             let metadata = offsets.values().next().map_or(0, |it| it.committed.metadata.len());
             TOPIC_BYTES + offsets.len() * (OFFSET_BYTES + metadata)
         };
-        self.committed.values().map(of_topic).sum()
+        self.committed.values().map(of_topic).sum::<usize>() + self.origins.len() * OFFSET_BYTES
     }
 
     /// Whether nothing is stored, nor about to be.
     pub(super) fn is_empty(&self) -> bool {
-        self.committed.is_empty() && !self.has_pending()
+        self.committed.is_empty() && self.origins.len() == 0 && !self.has_pending()
     }
 
     /// Whether a commit is on its way, or waits for the end of its transaction.
@@ -149,8 +176,40 @@ impl Offsets {
         partition: i32,
         metadata: &dyn Metadata,
     ) -> Option<&CommittedOffset> {
+        let added = || self.origins.is_added(topic, partition, metadata).then_some(&FIRST_RECORD);
+        self.stored(topic, partition, metadata).or_else(added)
+    }
+
+    /// The offset that the group has committed to the topic that now has this name.
+    pub(super) fn stored(
+        &self,
+        topic: &str,
+        partition: i32,
+        metadata: &dyn Metadata,
+    ) -> Option<&CommittedOffset> {
         let offset = self.committed.get(topic)?.get(&partition)?;
         (!offset.is_of_replaced_topic(topic, metadata)).then_some(&offset.committed)
+    }
+
+    /// The added partitions of a topic in which the group has not committed.
+    fn unread(&self, topic: &str, metadata: &dyn Metadata) -> impl Iterator<Item = i32> {
+        let added = self.origins.added(topic, metadata);
+        added.filter(move |partition| self.stored(topic, *partition, metadata).is_none())
+    }
+
+    /// The partitions of a topic with a stored offset, or one that clients see.
+    pub(super) fn partitions_of(
+        &self,
+        topic: &str,
+        metadata: &dyn Metadata,
+    ) -> impl Iterator<Item = i32> {
+        let stored = self.committed.get(topic).into_iter().flat_map(BTreeMap::keys);
+        stored.copied().chain(self.unread(topic, metadata))
+    }
+
+    /// The topics with a stored offset.
+    pub(super) fn topics(&self) -> impl Iterator<Item = &str> {
+        self.committed.keys().map(String::as_str)
     }
 
     /// All offsets that clients see.
@@ -158,7 +217,26 @@ impl Offsets {
         &'a self,
         metadata: &'a dyn Metadata,
     ) -> impl Iterator<Item = (&'a str, i32, &'a CommittedOffset)> {
-        self.iter().filter(|(topic, index, _)| self.committed(topic, *index, metadata).is_some())
+        let stored =
+            self.iter().filter(|(topic, at, _)| self.stored(topic, *at, metadata).is_some());
+        stored.chain(self.origins.iter().flat_map(move |(topic, _)| {
+            self.unread(topic, metadata).map(move |partition| (topic, partition, &FIRST_RECORD))
+        }))
+    }
+
+    /// All offsets that can expire, each with its commit time. That of an added partition without a
+    /// commit is the latest of its topic.
+    pub(super) fn dated<'a>(
+        &'a self,
+        metadata: &'a dyn Metadata,
+    ) -> impl Iterator<Item = (&'a str, i32, &'a CommittedOffset, i64)> {
+        let stored = self.iter().map(|(topic, at, it)| (topic, at, it, it.commit_timestamp_ms));
+        stored.chain(self.origins.iter().flat_map(move |(topic, origin)| {
+            let others = self.committed.get(topic).into_iter().flat_map(BTreeMap::values);
+            let last_ms =
+                others.fold(origin.since_ms, |last, it| last.max(it.committed.commit_timestamp_ms));
+            self.unread(topic, metadata).map(move |at| (topic, at, &FIRST_RECORD, last_ms))
+        }))
     }
 
     /// All stored offsets.
@@ -237,33 +315,28 @@ impl Offsets {
         }
     }
 
-    /// The partitions whose offsets have expired by `now_ms` (KIP-211). An offset does not expire
-    /// while its topic is consumed or a commit of it is pending.
-    pub(super) fn expired(
+    /// Returns what makes these partitions follow `auto.offset.reset` again. With its last offset
+    /// in a topic, the group forgets that it has read that topic.
+    pub(super) fn removal(
         &self,
-        expiry: Expiry,
-        is_consumed: impl Fn(&str) -> bool,
-        expiry_clock_ms: impl Fn(i64) -> i64,
-        retention_ms: i64,
-    ) -> Vec<(String, i32)> {
-        let is_due = |offset: &CommittedOffset| {
-            let from_ms = match expiry {
-                Expiry::Never => return false,
-                Expiry::AfterCommit => offset.commit_timestamp_ms,
-                Expiry::After(since_ms) => since_ms,
-                Expiry::AfterCommitAnd(since_ms) => since_ms.max(offset.commit_timestamp_ms),
-            };
-            let (due_ms, period_ms) = match offset.expire_timestamp_ms {
-                Some(due_ms) => (due_ms, due_ms.saturating_sub(offset.commit_timestamp_ms)),
-                None => (from_ms.saturating_add(retention_ms), retention_ms),
-            };
-            expiry_clock_ms(period_ms) >= due_ms
+        mut partitions: Vec<(String, i32)>,
+        metadata: &dyn Metadata,
+    ) -> Removal {
+        partitions.sort_unstable();
+        partitions.dedup();
+        let change = |of_topic: &[(String, i32)]| {
+            let topic = &of_topic[0].0;
+            let origin = self.origins.of(metadata.topic(topic)?)?;
+            let removed = BTreeSet::from_iter(of_topic.iter().map(|(_, partition)| *partition));
+            if self.partitions_of(topic, metadata).all(|partition| removed.contains(&partition)) {
+                return Some((topic.clone(), None));
+            }
+            let added = removed.into_iter().filter(|partition| origin.covers(*partition));
+            let cleared = BTreeSet::from_iter(added.chain(origin.cleared.iter().copied()));
+            (cleared != origin.cleared)
+                .then(|| (topic.clone(), Some(Origin { cleared, ..origin.clone() })))
         };
-        self.iter()
-            .filter(|(topic, partition, offset)| {
-                is_due(offset) && !is_consumed(topic) && !self.is_pending(topic, *partition)
-            })
-            .map(|(topic, partition, _)| (topic.to_owned(), partition))
-            .collect()
+        let origins = partitions.chunk_by(|a, b| a.0 == b.0).filter_map(change).collect();
+        Removal { partitions, origins }
     }
 }

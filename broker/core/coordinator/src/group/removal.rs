@@ -1,10 +1,14 @@
-//! How groups and offsets go: DeleteGroups, OffsetDelete, deleted topics, expiry (KIP-211). Memory
-//! follows the log: what has a tombstone on its way is still there until the tombstone is stored.
+//! How groups and offsets go: DeleteGroups, OffsetDelete, deleted topics, and what has expired.
+//! Memory follows the log: what has a tombstone on its way is still there until that is stored.
 
+use std::collections::BTreeSet;
 use std::ops::Bound;
+use std::sync::Arc;
 use std::time::Duration;
 
+use ringlane_batch::TopicId;
 use ringlane_reactor::ClockSteps;
+use tracing::warn;
 
 use super::appends::InFlight;
 use super::classic::{ClassicGroup, GroupState};
@@ -13,8 +17,11 @@ use super::effects::{Answer, Effects};
 use super::entry::{Entry, Group};
 use super::error::{AppendError, GroupError};
 use super::events;
+use super::expiry::{Case, LogStarts, Verdict};
 use super::group_log::GroupLog;
 use super::metadata::GroupType;
+use super::offsets::Removal;
+use super::origins;
 use super::records::{GroupRecord, Record, RecordKey};
 use super::request::{Now, RequestToken};
 
@@ -25,20 +32,23 @@ const TOMBSTONES_PER_APPEND: usize = 1_000;
 const EXPIRY_GROUPS_PER_TICK: usize = 100;
 /// The time between two such goes of one search.
 const EXPIRY_PAUSE: Duration = Duration::from_millis(10);
+/// How soon the next search begins after a group was refused at the limit.
+const SEARCH_AGAIN: Duration = Duration::from_secs(1);
 /// Groups and offsets that one tick visits after a topic was deleted, and the time to the next.
 const REMOVAL_STEPS_PER_TICK: usize = 2_000;
 const REMOVAL_PAUSE: Duration = Duration::from_millis(2);
 
-/// Returns the records that delete these offsets.
-fn tombstones(group_id: &str, partitions: &[(String, i32)]) -> Vec<Record> {
+/// Returns the records of a removal.
+fn tombstones(group_id: &str, removal: &Removal) -> Vec<Record> {
     let tombstone = |(topic, partition): &(String, i32)| GroupRecord::OffsetCommit {
         group_id: group_id.to_owned(),
         topic: topic.clone(),
         partition: *partition,
         value: None,
     };
-    let records = partitions.iter().map(|partition| tombstone(partition).encode());
-    records.collect::<Result<_, _>>().expect("the offset's record had the same key")
+    // A group whose id is too long for a record has only the offsets of added partitions.
+    let offsets = removal.partitions.iter().filter_map(|it| tombstone(it).encode().ok());
+    origins::records(group_id, &removal.origins).chain(offsets).collect()
 }
 
 fn validate_deletion(entry: Option<&Entry>) -> Result<(), GroupError> {
@@ -92,7 +102,8 @@ impl Groups {
         entry.deletion_failed = None;
         // Also those on their way: their records come before these tombstones in the log.
         let partitions = entry.offsets.partitions(|_| true);
-        self.append_tombstones(group_id, partitions, true, effects);
+        let origins = entry.offsets.origins.iter().map(|(it, _)| (it.to_owned(), None)).collect();
+        self.append_removal(group_id, Removal { partitions, origins }, true, effects);
         self.update_timer(group_id);
         // A group whose id is too long for a record was never written.
         let keys = keys.iter().rev().filter_map(|key| key.encode(group_id).ok());
@@ -105,17 +116,31 @@ impl Groups {
         }
     }
 
-    fn append_tombstones(
+    fn append_removal(
         &mut self,
         group_id: &str,
-        partitions: Vec<(String, i32)>,
+        Removal { partitions, origins }: Removal,
         deleting: bool,
         effects: &mut Effects,
     ) {
-        for chunk in partitions.chunks(TOMBSTONES_PER_APPEND) {
-            let records = tombstones(group_id, chunk);
-            let in_flight = InFlight::forget(group_id.to_owned(), chunk.to_vec(), deleting);
-            self.append(records, in_flight, effects);
+        // The origins go first, or an added partition would be at 0 again for a moment.
+        let origins = origins.chunks(TOMBSTONES_PER_APPEND);
+        let origins =
+            origins.map(|chunk| Removal { origins: chunk.to_vec(), partitions: Vec::new() });
+        let offsets = partitions.chunks(TOMBSTONES_PER_APPEND);
+        let offsets =
+            offsets.map(|chunk| Removal { partitions: chunk.to_vec(), origins: Vec::new() });
+        for removal in origins.chain(offsets) {
+            let records = tombstones(group_id, &removal);
+            if records.is_empty() {
+                self.entry_mut(group_id).offsets.origins.apply(removal.origins);
+            } else {
+                self.append(
+                    records,
+                    InFlight::forget(group_id.to_owned(), removal, deleting),
+                    effects,
+                );
+            }
         }
     }
 
@@ -172,13 +197,17 @@ impl Groups {
             |topic: &str| entry.group.consumes(topic).then_some(GroupError::GroupSubscribedToTopic);
         let outcomes: Vec<_> = partitions.iter().map(|(topic, _)| refusal(topic)).collect();
         let known = entry.offsets.partitions(|topic| refusal(topic).is_none());
-        let deleted: Vec<(String, i32)> =
-            known.into_iter().filter(|known| partitions.contains(known)).collect();
-        if deleted.is_empty() {
+        let is_known = |named: &&(String, i32)| {
+            let is_added = || entry.offsets.origins.is_added(&named.0, named.1, &*self.metadata);
+            known.binary_search(named).is_ok() || refusal(&named.0).is_none() && is_added()
+        };
+        let deleted = partitions.iter().filter(is_known).cloned().collect();
+        let deleted = entry.offsets.removal(deleted, &*self.metadata);
+        let records = tombstones(group_id, &deleted);
+        if records.is_empty() {
             effects.answers.push(Answer::DeleteOffsets(token, Ok(outcomes)));
             return effects;
         }
-        let records = tombstones(group_id, &deleted);
         let group_id = group_id.to_owned();
         let in_flight = InFlight::delete_offsets(group_id, token, deleted, outcomes);
         self.append(records, in_flight, &mut effects);
@@ -212,10 +241,15 @@ impl Groups {
                 done.is_none()
                     || self.metadata.topic(topic).is_none()
                     || !offsets.is_pending(topic, *index)
-                        && offsets.committed(topic, *index, &*self.metadata).is_none()
+                        && offsets.stored(topic, *index, &*self.metadata).is_none()
             });
-            if !gone.is_empty() {
-                removals.push((id.clone(), gone));
+            let origins = offsets.origins.iter().filter(|(name, origin)| {
+                let is_gone = || self.metadata.topic_by_id(origin.topic_id).is_none();
+                topics.iter().any(|it| it == name) && (done.is_none() || is_gone())
+            });
+            let origins = Vec::from_iter(origins.map(|(name, _)| (name.to_owned(), None)));
+            if !gone.is_empty() || !origins.is_empty() {
+                removals.push((id.clone(), Removal { partitions: gone, origins }));
             }
             if steps >= REMOVAL_STEPS_PER_TICK {
                 self.deleted_topics.push_back((topics, id.clone()));
@@ -223,34 +257,45 @@ impl Groups {
             }
         }
         for (id, gone) in removals {
-            self.append_tombstones(&id, gone, false, effects);
+            self.append_removal(&id, gone, false, effects);
         }
     }
 
     /// While `is_paused`, the checks for expired offsets find none.
     pub fn pause_expiry(&mut self, is_paused: bool) {
-        self.is_expiry_paused = is_paused;
+        self.search.is_paused = is_paused;
     }
 
     /// No offset expires because of these steps of the wall clock.
     pub fn hold_back(&mut self, steps: ClockSteps) {
-        self.clock_steps = steps;
+        self.search.clock_steps = steps;
+    }
+
+    /// Returns the topics whose log start offsets decide whether some offsets expire.
+    pub fn take_wanted_log_starts(&mut self) -> BTreeSet<TopicId> {
+        std::mem::take(&mut self.search.wanted)
+    }
+
+    /// Replaces the known log start offsets. An offset stays while its partition's is unknown.
+    pub fn set_log_starts(&mut self, log_starts: Arc<LogStarts>) {
+        self.search.log_starts = log_starts;
     }
 
     /// Continues the search for expired offsets, or begins one. A group without members and without
     /// offsets goes too.
     pub(super) fn expire_offsets(&mut self, now: Now, effects: &mut Effects) {
-        let from = self.expiry_cursor.take().map_or(Bound::Unbounded, Bound::Excluded);
+        let from = self.search.cursor.take().map_or(Bound::Unbounded, Bound::Excluded);
         let rest = self.entries.range((from, Bound::Unbounded));
-        let count = if self.is_expiry_paused { 0 } else { EXPIRY_GROUPS_PER_TICK };
+        let count = if self.search.is_paused { 0 } else { EXPIRY_GROUPS_PER_TICK };
         let ids: Vec<String> = rest.take(count).map(|(id, _)| id.clone()).collect();
         for id in &ids {
             self.expire_group(id, now, effects);
         }
         if ids.len() == EXPIRY_GROUPS_PER_TICK {
-            self.expiry_cursor = ids.into_iter().last();
+            self.search.cursor = ids.into_iter().last();
             self.expiry_at = now.instant + EXPIRY_PAUSE;
         } else {
+            self.search.finish();
             let interval_ms = self.config.offsets_retention_check_interval_ms.max(1);
             self.expiry_at = now.instant + Duration::from_millis(interval_ms);
         }
@@ -258,20 +303,63 @@ impl Groups {
 
     fn expire_group(&mut self, id: &str, now: Now, effects: &mut Effects) {
         let entry = &self.entries[id];
-        let expired = entry.offsets.expired(
-            entry.group.expiry(),
-            |topic| entry.group.consumes(topic),
-            |period_ms| self.clock_steps.expiry_ms(now.instant, now.wall_clock_ms, period_ms),
-            self.config.offsets_retention_ms,
-        );
-        let nothing_left =
-            !entry.offsets.has_pending() && expired.len() == entry.offsets.iter().count();
-        let may_expire = entry.group.group_type() != GroupType::Share
-            && entry.group.classic().is_none_or(|group| group.pending_members.is_empty());
-        if may_expire && nothing_left && validate_deletion(Some(entry)).is_ok() {
-            self.start_deletion(id, None, now, effects);
-        } else if !entry.group.is_dead() {
-            self.append_tombstones(id, expired, false, effects);
+        if entry.group.is_dead() {
+            return;
         }
+        let verdict = self.judge(entry, now);
+        if !verdict.is_live && may_expire(entry) {
+            if verdict.held.is_empty() {
+                return self.start_deletion(id, None, now, effects);
+            }
+            self.search.note_abandoned(id, &verdict);
+        }
+        self.search.wanted.extend(verdict.held);
+        let mut removal = entry.offsets.removal(verdict.expired, &*self.metadata);
+        removal.origins.extend(verdict.unused_origins.into_iter().map(|topic| (topic, None)));
+        // A group that has not committed since an earlier release has no origins yet.
+        let kept = entry.offsets.topics().filter(|topic| !removal.has_offset_of(topic));
+        let kept = Vec::from_iter(kept.map(str::to_owned));
+        self.append_removal(id, removal, false, effects);
+        self.begin_reading(id, &kept, now, effects);
     }
+
+    fn judge(&self, Entry { group, offsets, .. }: &Entry, now: Now) -> Verdict {
+        let (config, metadata, consumes) =
+            (&self.config, &*self.metadata, &|it: &str| group.consumes(it));
+        self.search.judge(&Case {
+            offsets,
+            expiry: group.expiry(),
+            consumes,
+            config,
+            metadata,
+            now,
+        })
+    }
+
+    /// Deletes the longest abandoned of the groups whose retention is over, for a new group at the
+    /// limit. Returns whether there was one.
+    pub(super) fn evict_abandoned(&mut self, now: Now, effects: &mut Effects) -> bool {
+        while let Some(id) = self.search.take_abandoned() {
+            let entry = self.entries.get(&id).filter(|entry| may_expire(entry));
+            if entry.is_some_and(|entry| !self.judge(entry, now).is_live) {
+                warn!(
+                    group = ?id,
+                    "deleting the longest abandoned group and its offsets to make room for a new \
+                     one: see ringlane.group.max.groups.per.partition"
+                );
+                self.start_deletion(&id, None, now, effects);
+                return true;
+            }
+        }
+        if self.config.offsets_retention_max_ms > self.config.offsets_retention_ms {
+            self.expiry_at = self.expiry_at.min(now.instant + SEARCH_AGAIN);
+        }
+        false
+    }
+}
+
+fn may_expire(entry: &Entry) -> bool {
+    entry.group.group_type() != GroupType::Share
+        && entry.group.classic().is_none_or(|group| group.pending_members.is_empty())
+        && validate_deletion(Some(entry)).is_ok()
 }

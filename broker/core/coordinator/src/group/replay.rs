@@ -15,7 +15,7 @@ use super::entry::{Entry, Group};
 use super::group_log::{GroupLog, Stored};
 use super::metadata::{Metadata, NoTopics};
 use super::offsets::{Offsets, StoredOffset};
-use super::records::{DecodeError, GroupMetadata, GroupRecord, RecordKey};
+use super::records::{DecodeError, GroupMetadata, GroupRecord, Origin, RecordKey};
 use super::request::Now;
 use super::transactions::{Marker, Producer};
 
@@ -52,6 +52,11 @@ impl Replay {
     ) -> Result<(), DecodeError> {
         if let Some((group_id, key)) = RecordKey::decode(key)? {
             self.apply_modern(group_id, key, value);
+            return Ok(());
+        }
+        if let Some((group_id, topic)) = Origin::decode_key(key)? {
+            let change = (topic.to_owned(), value.map(Origin::decode).transpose()?);
+            self.offsets.entry(group_id.to_owned()).or_default().origins.apply(vec![change]);
             return Ok(());
         }
         let (record, topic_id) = GroupRecord::decode_with_topic_id(key, value)?;

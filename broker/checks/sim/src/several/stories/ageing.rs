@@ -44,6 +44,8 @@ fn start() -> Brokers {
         "ringlane.metrics.listener=0.0.0.0:9404",
         "producer.id.expiration.check.interval.ms=1000",
         "offsets.retention.check.interval.ms=1000",
+        // The topic keeps its records, so offsets would stay for a year.
+        "offsets.retention.minutes=10080",
         "transactional.id.expiration.ms=30000",
         "log.retention.ms=-1",
         "min.insync.replicas=1",

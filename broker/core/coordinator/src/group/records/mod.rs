@@ -8,10 +8,12 @@
 //! | `OffsetCommitKey` 1 | `OffsetCommitValue` | 4, 3 (no id), 1 (expiry) | key 0-1, value 0-4 |
 //! | `GroupMetadataKey` 2 | `GroupMetadataValue` | 3 | key 2, value 0-4 |
 //! | 3 to 23 | of consumer, share and streams groups | 0 | value 0 |
+//! | 10,000 | Ringlane's own, in `origin.rs` | 0 | value 0 |
 
 mod group_metadata;
 mod modern;
 mod offset_commit;
+mod origin;
 mod primitives;
 
 use std::fmt;
@@ -25,6 +27,7 @@ pub use group_metadata::{GroupMetadata, MemberMetadata};
 pub(crate) use modern::{Decoded, Encoded, RecordKey, decode_value, encode_value};
 pub use offset_commit::CommittedOffset;
 pub(super) use offset_commit::encode_key as encode_offset_key;
+pub(super) use origin::Origin;
 pub(super) use primitives::Reader;
 
 /// `OffsetCommitKey`: versions 0 and 1 are alike.

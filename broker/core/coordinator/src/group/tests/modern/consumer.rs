@@ -204,6 +204,7 @@ fn offsets_of_subscribed_topics_expire_only_after_the_group_is_empty() {
     world.leave(ann, -1);
     assert_eq!(offsets_after(&mut world, retention_ms / 4), [Some(1), None]);
     world.fail_over();
+    world.shell.groups.config.offsets_retention_max_ms = retention_ms as i64;
     assert_eq!(offsets_after(&mut world, retention_ms / 4), [Some(1), None]);
     assert_eq!(offsets_after(&mut world, retention_ms / 2), [None, None]);
     assert_eq!(world.group_type(), None);

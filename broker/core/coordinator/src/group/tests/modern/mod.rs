@@ -2,6 +2,7 @@
 
 mod consumer;
 mod migration;
+mod origins;
 mod patterns;
 mod properties;
 mod share;
@@ -34,6 +35,7 @@ struct Cluster {
     topics: BTreeMap<&'static str, i32>,
     settings: Settings,
     batch_bytes_max: usize,
+    stores_origins: bool,
 }
 
 impl Metadata for Cluster {
@@ -57,6 +59,10 @@ impl Metadata for Cluster {
 
     fn settings(&self, _: GroupType, _: &str) -> Settings {
         self.settings
+    }
+
+    fn stores_origins(&self) -> bool {
+        self.stores_origins
     }
 
     fn batch_bytes_max(&self) -> usize {
@@ -120,7 +126,13 @@ impl World {
     fn new() -> Self {
         let settings = Settings { assignment_interval_ms: 0, ..Settings::default() };
         let topics = BTreeMap::from([(TOPIC, 4)]);
-        let cluster = Cluster { version: 0, topics, settings, batch_bytes_max: 1 << 20 };
+        let cluster = Cluster {
+            version: 0,
+            topics,
+            settings,
+            batch_bytes_max: 1 << 20,
+            stores_origins: false,
+        };
         let mut world = Self { shell: Shell::new(), cluster };
         world.change(|_| ());
         world

@@ -39,7 +39,7 @@ macro_rules! apis {
 }
 
 apis! {
-    Produce => records::produce, [Write Topic, Write TransactionalId];
+    Produce => records::produce, [Write Topic, Write TransactionalId, ClusterAction Cluster];
     Fetch => records::fetch, [Read Topic, ClusterAction Cluster];
     ListOffsets => records::list_offsets, [Describe Topic];
     Metadata => discovery::metadata,

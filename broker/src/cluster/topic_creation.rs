@@ -11,7 +11,7 @@ use tracing::info;
 
 use super::{ControllerUnavailable, Mode, OnFailover};
 use crate::cluster;
-use crate::config::{TopicConfig, tiering};
+use crate::config::{DEAD_LETTERS_TOPIC, TopicConfig, tiering};
 use crate::coordinator::internal_topic;
 use crate::shard::Shard;
 
@@ -89,11 +89,21 @@ fn wish_with_defaults(shard: &Shard, name: &str) -> Wish {
         }
         None => {
             let factor = replication_defaults::proposed_factor(config, &shard.image.current());
-            (config.num_partitions, factor, inherited_settings(shard, name))
+            let configs = match name {
+                DEAD_LETTERS_TOPIC => dead_letter_settings(),
+                _ => inherited_settings(shard, name),
+            };
+            (config.num_partitions, factor, configs)
         }
     };
     let name = name.to_owned();
     Wish { name, partition_count, replication_factor, assignments: Vec::new(), configs }
+}
+
+/// Returns the settings with which the broker creates a dead-letter topic.
+pub(crate) fn dead_letter_settings() -> BTreeMap<String, String> {
+    let all = [("errors.deadletterqueue.group.enable", "true"), ("cleanup.policy", "delete")];
+    all.map(|(key, value)| (key.to_owned(), value.to_owned())).into()
 }
 
 /// Returns the settings that a topic takes over from a deleted one of its name.

@@ -100,7 +100,6 @@ counters! {
     share_records_deleted, "Offsets deleted from a log before a share group had settled them.";
     share_records_expired, "Records that a share group skipped because their retention had ended.";
     share_dead_letters, "Dead letters written.";
-    share_dead_letters_discarded, "Dead letters dropped because too many could not be written.";
     share_dead_letter_errors, "Failed attempts to write dead letters.";
     share_state_writes, "Changes of share partitions that their coordinator stored.";
     share_state_errors, "Calls to a share coordinator that failed despite retries.";

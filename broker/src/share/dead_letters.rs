@@ -7,14 +7,15 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_batch::{Offset, TimestampMs, batches};
-use ringlane_reactor::{Backoff, Instant, race};
+use ringlane_reactor::{Backoff, race};
 use ringlane_share::dead_letter::{DeadLetters, Envelope, GivenUp};
 use ringlane_share::partition::{DEAD_RANGES_MAX, SharePartition};
-use tracing::{error, info, warn};
+use tracing::{info, warn};
 
 use super::acquire::{self, DOWNLOAD_PAUSE, READ_BYTES_MAX};
 use super::destination::{DeadLetterError, Destination};
 use crate::cluster::features;
+use crate::config::DEAD_LETTERS_TOPIC;
 use crate::partition::Partition;
 use crate::shard::Shard;
 use crate::shard::share::{ShareQueue, ShareSettings};
@@ -23,9 +24,6 @@ const BACKOFF_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
 /// Limits the reads for one batch of dead letters.
 const RANGES_AT_ONCE: usize = 256;
-/// After failing for this long, dead letters at their limit are discarded instead of pausing
-/// deliveries. It outlasts the election of a new leader for their topic.
-const DISCARD_AFTER: Duration = Duration::from_secs(30);
 
 /// Runs within the queue's task, and never returns.
 pub(super) async fn run(shard: &Rc<Shard>, queue: &ShareQueue) {
@@ -57,8 +55,8 @@ struct Writer<'a> {
     records_max: i64,
     /// A record whose copy the topic has refused, and the reason for its header.
     refused: Option<(Offset, &'static str)>,
-    /// Since when writes fail, and the cause that was logged last.
-    failure: Option<(Instant, String)>,
+    /// While writes fail, what was logged last.
+    failure: Option<String>,
 }
 
 impl<'a> Writer<'a> {
@@ -116,13 +114,15 @@ impl<'a> Writer<'a> {
     }
 
     fn envelope(&self, settings: &ShareSettings, destination: &Destination) -> Envelope<'a> {
-        let source = &self.queue.partition;
+        let (source, group) = (&self.queue.partition, &settings.group);
+        // Whoever reads the letters of all groups may have no right to read their records.
+        let may_copy = group.errors_deadletterqueue_topic_name != DEAD_LETTERS_TOPIC;
         Envelope {
             group: &self.queue.key.group,
             topic: &source.topic,
             partition: source.key.1,
-            copies_record: settings.group.errors_deadletterqueue_copy_record_enable,
-            copies_headers: settings.group.share_deadletter_copy_headers,
+            copies_record: may_copy && group.errors_deadletterqueue_copy_record_enable,
+            copies_headers: may_copy && group.share_deadletter_copy_headers,
             bytes_max: destination.bytes_max,
             now: TimestampMs(self.shard.timestamp_ms()),
         }
@@ -130,7 +130,6 @@ impl<'a> Writer<'a> {
 
     fn settle(&mut self, ranges: impl Iterator<Item = Range<Offset>>) {
         let (key, topic) = (&self.queue.key, &self.queue.partition.topic);
-        self.queue.discards_dead_letters.set(false);
         self.queue.update(self.shard, |machine, _| ranges.for_each(|it| machine.settle_dead(it)));
         if self.failure.take().is_some() {
             let (group, partition) = (&key.group, key.partition.1.0);
@@ -139,24 +138,20 @@ impl<'a> Writer<'a> {
     }
 
     fn note_failure(&mut self, error: &DeadLetterError) {
-        let (shard, queue, now) = (self.shard, self.queue, self.shard.reactor.now());
+        let (shard, queue) = (self.shard, self.queue);
         let (group, topic) = (&queue.key.group, &queue.partition.topic);
         let partition = queue.key.partition.1.0;
         shard.metrics.share_dead_letter_errors.increment();
-        let (since, logged) = self.failure.get_or_insert((now, String::new()));
-        if std::mem::replace(logged, error.to_string()) != *logged {
-            warn!(?group, %topic, partition, "records wait for their dead letters: {error}");
-        }
-        if now >= *since + DISCARD_AFTER
-            && queue.inspect(SharePartition::is_at_dead_limit) == Some(true)
-        {
-            queue.discards_dead_letters.set(true);
-            queue.update(shard, |_, _| ());
-            error!(
-                ?group, %topic, partition,
-                "discarding the oldest dead letters, because {DEAD_RANGES_MAX} offset ranges are \
-                 waiting to be written: {error}"
-            );
+        let line = match queue.inspect(SharePartition::is_at_dead_limit) {
+            Some(true) => format!(
+                "deliveries pause, because {DEAD_RANGES_MAX} offset ranges wait for their dead \
+                 letters: {error}"
+            ),
+            _ => format!("records wait for their dead letters: {error}"),
+        };
+        if self.failure.as_ref() != Some(&line) {
+            warn!(?group, %topic, partition, "{line}");
+            self.failure = Some(line);
         }
     }
 }

@@ -17,7 +17,7 @@ use ringlane_wire::messages::produce::{
 
 use crate::cluster::Mode;
 use crate::cluster::topic_creation::{self, Wish};
-use crate::config::TopicConfig;
+use crate::config::{DEAD_LETTERS_TOPIC, TopicConfig};
 use crate::peers;
 use crate::shard::{NODE_CLIENT_ID, Shard};
 
@@ -93,11 +93,14 @@ impl Destination {
     ) -> Result<Self, DeadLetterError> {
         let broker = shard.current_settings();
         let prefix = &broker.errors_deadletterqueue_topic_name_prefix;
-        if !name.starts_with(prefix) {
+        let is_default = name == DEAD_LETTERS_TOPIC;
+        if !is_default && !name.starts_with(prefix) {
             return Err(DeadLetterError::Prefix(name.to_owned(), prefix.clone()));
         }
         let find = || shard.image.current().topic(name).cloned();
-        if find().is_none() && broker.errors_deadletterqueue_auto_create_topics_enable {
+        if find().is_none()
+            && (is_default || broker.errors_deadletterqueue_auto_create_topics_enable)
+        {
             create(shard, name).await;
         }
         let topic = find().ok_or_else(|| DeadLetterError::Missing(name.to_owned()))?;
@@ -105,7 +108,7 @@ impl Destination {
             return Err(DeadLetterError::ReadOnly(name.to_owned()));
         }
         let config = TopicConfig::resolve(&broker, &topic.configs);
-        if !config.errors_deadletterqueue_group_enable {
+        if !is_default && !config.errors_deadletterqueue_group_enable {
             return Err(DeadLetterError::NotEnabled(name.to_owned()));
         }
         if config.cleanup_policy.compact {
@@ -175,13 +178,12 @@ fn result_of(response: &ProduceResponse<'_>) -> Result<(), ProduceError> {
 }
 
 async fn create(shard: &Rc<Shard>, name: &str) {
-    let configs = [(ENABLE, "true"), ("cleanup.policy", "delete")];
     let topic = Wish {
         name: name.to_owned(),
         partition_count: shard.config.num_partitions,
         replication_factor: proposed_factor(&shard.config, &shard.image.current()),
         assignments: Vec::new(),
-        configs: configs.map(|(key, value)| (key.to_owned(), value.to_owned())).into(),
+        configs: topic_creation::dead_letter_settings(),
     };
     // The caller finds the result in the cluster image.
     let _ = topic_creation::create(shard, vec![topic], Mode::Carry).await;

@@ -11,8 +11,9 @@ use super::cluster::{roles, servers, voters};
 use super::commit::CommitMode;
 use super::connections::{AddressOverrides, ListenerLimits};
 use super::group_values::{
-    CONSUMER_ASSIGNORS, DEFAULT_PROTOCOLS, SHARE_ASSIGNORS, STREAMS_ASSIGNORS, Words, assignors,
-    client_tags, migration_policy, rebalance_protocols,
+    CONSUMER_ASSIGNORS, DEAD_LETTERS_TOPIC, DEFAULT_PROTOCOLS, ISOLATION_LEVELS, SHARE_ASSIGNORS,
+    STREAMS_ASSIGNORS, Words, assignors, client_tags, dead_letter_topic, migration_policy, one_of,
+    rebalance_protocols,
 };
 use super::http;
 use super::policy::{
@@ -662,6 +663,15 @@ settings! {
         "share.coordinator.state.topic.min.isr", within(1, i32::MAX),
         "min.insync.replicas of __share_group_state, set when that topic is created. It is capped \
          at the number of replicas.";
+    fixed share_default_isolation_level: String = "read_committed".into(),
+        "ringlane.share.default.isolation.level", one_of(ISOLATION_LEVELS),
+        "The share.isolation.level of groups that set none.";
+    fixed share_default_dead_letter_topic: String = DEAD_LETTERS_TOPIC.into(),
+        "ringlane.share.default.deadletter.topic", dead_letter_topic,
+        "The dead-letter topic of groups that name none. Empty discards their failed records.";
+    fixed share_default_retry_backoff_ms: i32 = 10_000,
+        "ringlane.share.default.retry.backoff.ms", within(0, i32::MAX),
+        "The backoff of groups that set none. Their first retry does not wait.";
     dynamic errors_deadletterqueue_auto_create_topics_enable: bool = false,
         "errors.deadletterqueue.auto.create.topics.enable", any,
         "Whether the broker creates a share group's dead-letter topic if it is missing.";
@@ -734,7 +744,8 @@ settings! {
         "Replication factor of __consumer_offsets. With fewer brokers, the topic starts with fewer \
          replicas and grows as brokers join.";
     fixed offsets_retention_minutes: i32 = 10_080, "offsets.retention.minutes", within(1, i32::MAX),
-        "How long committed offsets are kept after their group becomes empty.";
+        "How long committed offsets are kept after their group becomes empty. Unless it is set, \
+         an offset then stays until retention has deleted a record after it, for at most a year.";
     fixed offsets_retention_check_interval_ms: i64 = 600_000,
         "offsets.retention.check.interval.ms", within(1, i64::MAX),
         "How often groups are checked for expired offsets.";

@@ -9,8 +9,8 @@ use ringlane_controller::{ClusterImage, RecordChange, RecordKind, RecordValue};
 
 use super::broker::BrokerConfig;
 use super::group_values::{
-    CONSUMER_ASSIGNORS, OffsetReset, SHARE_ASSIGNORS, STREAMS_ASSIGNORS, Words, client_tags,
-    dead_letter_topic, one_of, task_assignor, topic_names,
+    CONSUMER_ASSIGNORS, ISOLATION_LEVELS, OffsetReset, SHARE_ASSIGNORS, STREAMS_ASSIGNORS, Words,
+    client_tags, dead_letter_topic, one_of, task_assignor, topic_names,
 };
 use super::table::settings;
 use super::value::{any, within};
@@ -61,26 +61,27 @@ settings! {
         "share.auto.offset.reset", any,
         "Where a share group starts in a partition: latest, earliest, or by_duration: followed by \
          an ISO 8601 duration such as PT1H.";
-    dynamic share_isolation_level: String = "read_uncommitted".into(),
-        "share.isolation.level", one_of(&["read_committed", "read_uncommitted"]),
+    dynamic share_isolation_level: String = broker.share_default_isolation_level.clone(),
+        "share.isolation.level", one_of(ISOLATION_LEVELS),
         "With read_committed, a share group skips aborted transactions and waits for open ones.";
     dynamic share_renew_acknowledge_enable: bool = true,
         "share.renew.acknowledge.enable", any,
         "Whether members may renew their record locks.";
-    dynamic errors_deadletterqueue_topic_name: String = String::new(),
+    dynamic errors_deadletterqueue_topic_name: String =
+        broker.share_default_dead_letter_topic.clone(),
         "errors.deadletterqueue.topic.name", dead_letter_topic,
         "The topic for records that were rejected or reached the delivery limit. Empty discards \
          them.";
     dynamic errors_deadletterqueue_copy_record_enable: bool = false,
         "errors.deadletterqueue.copy.record.enable", any,
-        "Whether dead letters carry the record's key and value.";
+        "Whether dead letters carry the record's key and value. Never in the default topic.";
     dynamic share_deadletter_copy_headers: bool = false,
         "ringlane.share.deadletter.copy.headers", any,
         "Whether dead letters also carry the record's own headers.";
-    dynamic share_retry_backoff_ms: i32 = 0,
+    dynamic share_retry_backoff_ms: i32 = broker.share_default_retry_backoff_ms,
         "ringlane.share.retry.backoff.ms", within(0, i32::MAX),
         "Backoff before a released or expired record is redelivered. It doubles with each \
-         delivery.";
+         delivery. Unless the group sets it, it begins with the second retry.";
     dynamic share_retry_backoff_max_ms: i32 = 300_000,
         "ringlane.share.retry.backoff.max.ms", within(0, i32::MAX),
         "Maximum backoff before a redelivery.";

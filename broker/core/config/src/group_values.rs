@@ -7,6 +7,11 @@ use ringlane_controller::topic_name;
 
 use super::value::{Type, Value};
 
+/// The dead-letter topic of the share groups that name none. The broker creates it.
+pub const DEAD_LETTERS_TOPIC: &str = "__ringlane_dead_letters";
+
+pub(super) const ISOLATION_LEVELS: &[&str] = &["read_committed", "read_uncommitted"];
+
 pub(super) const CONSUMER_ASSIGNORS: &[&str] = &["uniform", "range"];
 pub(super) const SHARE_ASSIGNORS: &[&str] = &["simple"];
 pub(super) const STREAMS_ASSIGNORS: &[&str] = &["sticky"];
@@ -141,7 +146,8 @@ pub(super) fn topic_names(names: &Words) -> Result<(), String> {
 }
 
 pub(super) fn dead_letter_topic(name: &str) -> Result<(), String> {
-    if name.is_empty() || (topic_name::validate(name).is_ok() && !name.starts_with("__")) {
+    let is_legal = topic_name::validate(name).is_ok() && !name.starts_with("__");
+    if name.is_empty() || name == DEAD_LETTERS_TOPIC || is_legal {
         return Ok(());
     }
     Err("must be a legal topic name that does not start with __".into())

@@ -64,7 +64,7 @@ pub use container::default_request_memory;
 pub use environment::{Environment, FROM_ENV};
 pub use error::ConfigError;
 pub use group::GroupSettings;
-pub use group_values::{OffsetReset, Words};
+pub use group_values::{DEAD_LETTERS_TOPIC, OffsetReset, Words};
 #[doc(hidden)]
 pub use level_refusal::level_refusal;
 pub use listeners::Served;

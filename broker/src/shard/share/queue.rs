@@ -45,8 +45,6 @@ pub(crate) struct ShareQueue {
     pub(crate) claims: RefCell<SortedMap<Arc<str>, Claim>>,
     /// Retention waits for the records before this offset.
     pub(crate) expired_end: Cell<Offset>,
-    /// Dead letters have failed for so long that the oldest are dropped at their limit.
-    pub(crate) discards_dead_letters: Cell<bool>,
     pub(crate) reads: Reads,
     /// When the task next calls `tick`.
     pub(crate) timer: Cell<Option<Instant>>,
@@ -88,7 +86,6 @@ impl ShareQueue {
             sent: RefCell::default(),
             claims: RefCell::default(),
             expired_end: Cell::new(Offset::ZERO),
-            discards_dead_letters: Cell::new(false),
             reads: Reads { fetched_at: Cell::new(now), ..Reads::default() },
             timer: Cell::default(),
             work: Notify::new(),
@@ -132,9 +129,6 @@ impl ShareQueue {
         machine.configure(settings.policy, now);
         let result = change(machine, now);
         machine.trim(self.partition.log_start());
-        if self.discards_dead_letters.get() {
-            shard.metrics.share_dead_letters_discarded.add(machine.discard_excess_dead() as u64);
-        }
         count(shard, machine.take_counts());
         if machine.has_change() {
             self.writes.borrow_mut().request();

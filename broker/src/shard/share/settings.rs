@@ -15,6 +15,7 @@ use crate::shard::Shard;
 /// Clients choose group ids, so the cache is cleared at this size.
 const CACHE_BYTES_MAX: usize = 8 << 20;
 const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
+const BACKOFF: &str = "ringlane.share.retry.backoff.ms";
 
 #[derive(Default)]
 pub(super) struct Cache {
@@ -25,7 +26,7 @@ pub(super) struct Cache {
     dead_letter_groups: RefCell<Option<(u64, DeadLetterGroups)>>,
 }
 
-/// The groups that have a dead-letter topic, each with its name.
+/// The groups that name a dead-letter topic, each with that name.
 type DeadLetterGroups = Rc<[(Arc<str>, String)]>;
 
 pub(crate) fn dead_letter_groups(shard: &Shard) -> DeadLetterGroups {
@@ -72,9 +73,10 @@ impl ShareSettings {
             return settings.clone();
         }
         let broker = shard.settings(&image);
-        let resolved = GroupSettings::of(&broker, &image, group);
+        let overrides = GroupSettings::overrides(&image, group);
+        let resolved = GroupSettings::resolve(&broker, &overrides);
         let settings = Rc::new(Self {
-            policy: policy(&broker, &resolved),
+            policy: policy(&broker, &resolved, !overrides.contains_key(BACKOFF)),
             read_committed: resolved.share_isolation_level.eq_ignore_ascii_case("read_committed"),
             survey: Survey::default(),
             group: resolved,
@@ -95,7 +97,7 @@ impl ShareSettings {
     }
 }
 
-fn policy(broker: &BrokerConfig, group: &GroupSettings) -> Policy {
+fn policy(broker: &BrokerConfig, group: &GroupSettings, is_first_retry_immediate: bool) -> Policy {
     let millis = |ms: i64| Duration::from_millis(ms.max(0) as u64);
     Policy {
         lock_duration: millis(group.share_record_lock_duration_ms.into()),
@@ -103,6 +105,7 @@ fn policy(broker: &BrokerConfig, group: &GroupSettings) -> Policy {
         locks_max: group.share_partition_max_record_locks.into(),
         allows_renewal: group.share_renew_acknowledge_enable,
         has_dead_letters: !group.errors_deadletterqueue_topic_name.is_empty(),
+        is_first_retry_immediate,
         backoff: millis(group.share_retry_backoff_ms.into()),
         backoff_max: millis(group.share_retry_backoff_max_ms.into()),
         delay_max: millis(group.share_delay_max_ms),

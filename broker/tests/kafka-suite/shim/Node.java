@@ -169,6 +169,10 @@ public class Node {
         set.putIfAbsent("min.insync.replicas", "1");
         set.putIfAbsent("ringlane.retention.by.timestamp", "true");
         set.putIfAbsent("ringlane.crash.confirmation.timeout.ms", "3000");
+        set.putIfAbsent("offsets.retention.minutes", "10080");
+        set.putIfAbsent("ringlane.share.default.isolation.level", "read_uncommitted");
+        set.putIfAbsent("ringlane.share.default.deadletter.topic", "");
+        set.putIfAbsent("ringlane.share.default.retry.backoff.ms", "0");
         if (!isBroker) set.putIfAbsent("log.dirs", config.metadataLogDir());
 
         anonymousIsClient =

@@ -220,23 +220,9 @@ impl SharePartition {
         self.spans.check_invariants();
     }
 
-    /// Returns whether deliveries wait until dead letters are written or discarded.
+    /// Returns whether deliveries wait until dead letters are written.
     pub fn is_at_dead_limit(&self) -> bool {
         self.spans.dead.starts.len() >= DEAD_RANGES_MAX
-    }
-
-    /// Settles the oldest dead records without their letters, as far as deliveries need that.
-    /// Returns their number.
-    pub fn discard_excess_dead(&mut self) -> i64 {
-        let mut count = 0;
-        while self.is_at_dead_limit()
-            && let Some(span) = self.spans.first_in(&self.spans.dead, Offset::ZERO..UNBOUNDED)
-        {
-            count += span.len();
-            self.settle(span.offsets);
-        }
-        self.spans.check_invariants();
-        count
     }
 
     /// Returns the counts since the last call.

@@ -26,7 +26,9 @@ pub struct Policy {
     pub allows_renewal: bool,
     /// Whether a record that is given up needs a dead letter.
     pub has_dead_letters: bool,
-    /// The wait after the first failed delivery. It doubles with each further one.
+    /// Whether the first failed delivery causes no wait. Often its member has only left.
+    pub is_first_retry_immediate: bool,
+    /// The first wait after a failed delivery. It doubles with each further one.
     pub backoff: Duration,
     /// The longest wait between two deliveries.
     pub backoff_max: Duration,
@@ -44,6 +46,7 @@ impl Default for Policy {
             locks_max: 2000,
             allows_renewal: true,
             has_dead_letters: false,
+            is_first_retry_immediate: false,
             backoff: Duration::ZERO,
             backoff_max: Duration::from_secs(300),
             delay_max: Duration::ZERO,
@@ -55,7 +58,10 @@ impl Default for Policy {
 impl Policy {
     /// Returns the wait after `delivery_count` failed deliveries.
     pub(super) fn backoff_after(&self, delivery_count: i16) -> Duration {
-        self.backoff.saturating_mul(1 << (delivery_count.clamp(1, 31) - 1)).min(self.backoff_max)
+        match delivery_count.clamp(1, 31) - i16::from(self.is_first_retry_immediate) {
+            0 => Duration::ZERO,
+            waits => self.backoff.saturating_mul(1 << (waits - 1)).min(self.backoff_max),
+        }
     }
 
     /// Returns how much longer the headers of `record` delay it. Malformed ones are ignored.

@@ -196,17 +196,16 @@ fn a_record_that_crashes_its_consumer_is_given_up_alone() {
 }
 
 #[test]
-fn dead_records_take_no_locks_and_the_oldest_ranges_can_be_discarded() {
+fn dead_records_take_no_locks_and_pause_deliveries_at_their_limit() {
     let policy = Policy { has_dead_letters: true, locks_max: 10, ..Policy::default() };
     let mut world = World::new(policy, &[DEAD_RANGES_MAX * 2 + 1]);
     world.is_strict = true;
     for at in (0..DEAD_RANGES_MAX as i64).map(|range| range * 2) {
-        assert_eq!(world.queue.discard_excess_dead(), 0);
         assert_eq!(world.fetch(1, 2), [(at..at + 2, 1)]);
         assert!(world.ack(1, at..at + 1, Reject) && world.ack(1, at + 1..at + 2, Accept));
     }
     assert_eq!(world.fetch(1, 2), []);
-    assert_eq!(world.queue.discard_excess_dead(), 1);
+    world.queue.settle_dead(Offset(0)..Offset(1));
     assert_eq!(world.queue.take_change().start_offset, Offset(2));
     assert_eq!(world.fetch(1, 2).len(), 1);
 }

@@ -14,6 +14,7 @@ use ringlane_wire::{ErrorCode, Reader, Records, Uuid};
 use super::append::{ACKS_ALL, AppendOptions};
 use super::codecs::codec_of;
 use crate::apis::{Refusal, Request, topics};
+use crate::config::DEAD_LETTERS_TOPIC;
 use crate::partition::PartitionKey;
 use crate::registry;
 use crate::security::{Operation, Resource};
@@ -156,7 +157,12 @@ fn find_topic<'a>(
     image: &'a ClusterImage,
 ) -> Result<&'a Topic, ErrorCode> {
     let topic = topics::named(image, request.version, name, topic_id);
-    topics::authorize(request, Operation::Write, name, topic)?;
+    // Brokers need no ACL of their own for a topic that nobody has asked for.
+    let is_dead_letter = topic.is_ok_and(|topic| topic.name == DEAD_LETTERS_TOPIC)
+        && request.is_allowed(Operation::ClusterAction, Resource::CLUSTER);
+    if !is_dead_letter {
+        topics::authorize(request, Operation::Write, name, topic)?;
+    }
     if !(ACKS_ALL..=1).contains(&head.acks) {
         return Err(ErrorCode::INVALID_REQUIRED_ACKS);
     }

@@ -156,3 +156,31 @@ fn the_retention_of_a_tiered_topic_waits_for_dead_letters_too() {
     });
     assert_eq!(outcome(&mut brokers), (vec!["remote".to_owned()], 1));
 }
+
+#[test]
+fn by_default_retries_back_off_and_end_in_a_dead_letter_without_a_value() {
+    let mut brokers = start(&["errors.deadletterqueue.copy.record.enable=true"], &[]);
+    let waits = run(&mut brokers, async |client| {
+        produce(client, (TOPIC, 0), &["secret"]).await;
+        let (mut consumer, mut times) = (join(client), Vec::new());
+        for count in 1..=5 {
+            let records = consumer.poll().await.unwrap();
+            assert_eq!(values(&records), [format!("secret/{count}")]);
+            times.push(client.reactor().now());
+            consumer.acknowledge_all(&records, Acknowledge::Release).await.unwrap();
+        }
+        Vec::from_iter(times.windows(2).map(|pair| (pair[1] - pair[0]).as_secs() / 5 * 5))
+    });
+    assert_eq!(waits, [0, 10, 20, 40]);
+    let (leader, _) = leader_and_follower(&mut brokers);
+    brokers.crash(leader, CrashKind::Power);
+    brokers.boot(leader);
+    brokers.wait_in_sync();
+    run(&mut brokers, async |client| {
+        assert_eq!(drain(client).await, NOTHING);
+        queues::set_group(client, "reader", &SETTINGS[..1]).await;
+        let config = ShareConfig::new("reader", ["__ringlane_dead_letters"]);
+        assert_eq!(values(&ShareConsumer::new(client, config).poll().await.unwrap())[0], "/1");
+        assert_eq!(progress(client).await, (Some(1), Some(0)));
+    });
+}

@@ -11,7 +11,7 @@ use crate::several::stories::{describe_quorum, leader_and_follower};
 
 #[test]
 fn acknowledgements_and_delivery_counts_survive_a_power_cut_everywhere() {
-    let mut brokers = start(&[], &[]);
+    let mut brokers = start(&["errors.deadletterqueue.topic.name="], &[]);
     run(&mut brokers, async |client| {
         produce(client, (TOPIC, 0), &["a", "b", "c", "d"]).await;
         let mut consumer = join(client);

@@ -59,6 +59,8 @@ pub(crate) struct Peer {
     pub(super) fetch_plan: RefCell<KeptPlan>,
     /// One of its batches had no leader here. Its later ones may be ahead of the retry.
     pub(super) has_refused_batch: Cell<bool>,
+    /// The producer id and epoch of the last commit that it was told to repeat.
+    pub(super) early_commit: Cell<Option<(i64, i16)>>,
     /// The lists of its last produces, for the next ones.
     pub(super) spare_produces: RefCell<Vec<Produce>>,
     /// Where it has produced with `acks=0` since its last request of another kind.
@@ -156,6 +158,16 @@ impl Software {
         self.name == "kgo"
     }
 
+    /// Returns whether it is Apache Kafka's own client.
+    pub(super) fn is_java(&self) -> bool {
+        self.name == "apache-kafka-java"
+    }
+
+    /// Returns whether its consumer is known to check the CRC of batches by default.
+    pub(super) fn checks_crc(&self) -> bool {
+        self.is_java() || self.is_franz_go() || self.is_ringlane()
+    }
+
     /// Returns whether it is librdkafka or one of its bindings.
     pub(super) fn is_librdkafka(&self) -> bool {
         self.name.contains("rdkafka") || self.name.starts_with("confluent-kafka")
@@ -173,6 +185,7 @@ impl Peer {
             paused_until: Cell::default(),
             has_stale_metadata: Cell::default(),
             has_refused_batch: Cell::default(),
+            early_commit: Cell::default(),
             over_quota_until: Cell::default(),
             meter: RefCell::default(),
             priority: Cell::new(Priority::CLIENT),

@@ -14,6 +14,13 @@ use crate::partition::Batches;
 pub(super) struct Spans(VecDeque<Box<SpanReader>>);
 
 impl Spans {
+    /// Has the broker check every batch, unless the client does.
+    pub(super) fn check_for(&mut self, request: &Request) {
+        if !self.is_empty() && !request.peer.software.borrow().checks_crc() {
+            self.0.iter_mut().for_each(|span| span.distrust_cache());
+        }
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

@@ -344,7 +344,17 @@ fn clients_that_do_not_read_hold_little_memory_and_shrink_no_fetch() {
 
 #[test]
 fn damage_in_a_response_closes_its_connection_and_the_next_fetch_gets_the_error() {
-    let (broker, _) = start_with_backlog("ringlane.fetch.zero.copy.min.bytes=-1");
+    assert_damage_is_not_served("ringlane.fetch.zero.copy.min.bytes=-1");
+}
+
+/// The client names no library, so nobody knows whether it checks the CRC.
+#[test]
+fn damage_in_the_page_cache_does_not_reach_a_client_that_may_not_check_it() {
+    assert_damage_is_not_served("ringlane.fetch.zero.copy.min.bytes=1");
+}
+
+fn assert_damage_is_not_served(setting: &str) {
+    let (broker, _) = start_with_backlog(setting);
     let path = broker.data_directory().join("hostile-2/00000000000000000000.log");
     let file = std::fs::OpenOptions::new().write(true).open(path).expect("it is there");
     file.write_all_at(&[0xff], 900_000).expect("it is written");

@@ -470,6 +470,26 @@ impl File {
         }
     }
 
+    /// Returns whether something refers to the cached page at `offset`, such as the socket of a
+    /// process that has ended. To find out, it syncs the file and evicts its pages from there on.
+    /// In a file system in memory, no page can be evicted.
+    ///
+    /// # Errors
+    /// As fdatasync(2).
+    pub async fn probe_page_in_use(&self, offset: u64) -> io::Result<bool> {
+        /// Linux evicts only the folios that lie wholly within the range.
+        const FOLIO_BYTES_MAX: u64 = 2 << 20;
+        let file = match &self.0 {
+            FileSide::Uring(file) if self.has_page(offset) => OpenFile::clone(file),
+            FileSide::Epoll(file) if self.has_page(offset) => OpenFile::clone(file),
+            // Simulated sockets hold copies.
+            _ => return Ok(false),
+        };
+        self.sync_data().await?;
+        let evict = move || file.drop_cached(offset - offset % FOLIO_BYTES_MAX, 0);
+        Ok(FILES.run(FILES_THREADS_MAX, evict).await.is_err() || self.has_page(offset))
+    }
+
     /// Cuts or extends the file to `len` bytes. What was reserved behind is given back, unless the file becomes longer.
     ///
     /// # Errors

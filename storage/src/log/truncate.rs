@@ -99,6 +99,10 @@ async fn prepare_cut(log: &Log, offset: Offset) -> Result<(Cut, Option<PathBuf>)
     lower_checkpoint(&log.0.disk, &log.directory(), cut.end).await?;
     // This limit holds until the log has its new end. It decides whether a copy is needed.
     let was_sent = log.0.state.borrow_mut().spans.stop_at(cut.end);
+    // A cut changes the page that holds it. Only the kernel knows what an earlier process has sent.
+    let was_sent = was_sent
+        || (cut.files.log.probe_page_in_use(cut.position).await)
+            .map_err(StorageError::io("sync a segment in", &dir))?;
     let prefix = match was_sent {
         true => Some(copy_prefix(log, &cut.files.log, cut.base, cut.position).await?),
         false => None,

@@ -35,6 +35,9 @@ pub struct SpanReader {
     /// Reads from the drive before this position draw on the budget.
     history: Option<(ReadBudget, u64)>,
     is_cold: bool,
+    /// Whether the receiver checks the CRC. Another program may have read damaged bytes into the
+    /// page cache, so otherwise no byte is sent unread.
+    trusts_cache: bool,
     /// The position of the next byte to be sent.
     position: u64,
     /// The end of the last range of trusted pages. A socket that has not taken all of it is full,
@@ -74,6 +77,7 @@ impl SpanReader {
             pages,
             history,
             is_cold,
+            trusts_cache: true,
             position,
             offered_end: position,
             check,
@@ -100,6 +104,11 @@ impl SpanReader {
     /// Returns whether the drive reads these batches for this reader, now or as readahead.
     pub fn is_cold(&self) -> bool {
         self.is_cold
+    }
+
+    /// Checks cached batches too, for a receiver that does not.
+    pub fn distrust_cache(&mut self) {
+        self.trusts_cache = false;
     }
 
     /// Returns how large the next piece has to be for its first batch to be read only once, if that
@@ -182,7 +191,10 @@ impl SpanReader {
             }
             // The drive may return other bytes than those that were checked.
             self.check = self.previous_check.clone();
-        } else if zero_copy && self.check.position == self.expected.first.position {
+        } else if zero_copy
+            && self.trusts_cache
+            && self.check.position == self.expected.first.position
+        {
             let factor = if at < self.offered_end { 1 } else { CACHED_FACTOR };
             let len = self.len().min(bytes_max.saturating_mul(factor));
             // The look at the page cache can start readahead, and another reader can meanwhile.

@@ -1,6 +1,7 @@
 //! The log on the real ring and file system: what the simulation promises holds there. With
 //! `RINGLANE_TEST_DIR` set the files stay in that directory, for Kafka's own tools to read.
 
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 use std::time::Duration;
@@ -9,7 +10,9 @@ use crate::common::{EPOCH, KEY, append, batch_of, begin, durable, manager_in, re
 use ringlane_batch::{
     BatchBuilder, BatchFields, Codec, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs,
 };
-use ringlane_reactor::{File, LocalFuture, OpenOptions, Reactor, ShardConfig, run_shards};
+use ringlane_reactor::{
+    File, LocalFuture, OpenOptions, Reactor, ShardConfig, reserve_address, run_shards,
+};
 use ringlane_storage::{ColdPages, Log, LogConfig, LogDirectory, LogManager, Origin, SpanPiece};
 
 const NAME: &str = "orders-0";
@@ -248,6 +251,29 @@ fn damage_in_the_readahead_of_another_program_is_not_spliced() {
             if history.leave_the_cache(5..6).await {
                 history.send(0).await.expect_err("it is damaged");
             }
+        })
+    });
+}
+
+/// The log knows nothing of this socket, as after a restart.
+#[test]
+fn a_truncation_changes_no_byte_that_waits_in_a_socket() {
+    History::run("socket", 256 * MIB, None, |History { reactor, log, file, .. }| {
+        Box::pin(async move {
+            let here = reserve_address((Ipv4Addr::LOCALHOST, 0).into()).expect("a port");
+            let listener = reactor.listen(&here, 1).expect("it listens");
+            let client = reactor.connect(here.address()).await.expect("it connects");
+            let server = listener.accept().await.expect("it accepts");
+            let cut = log.size_bytes() / 48 * 45;
+            let expected = file.read_at(vec![0; 2000], cut - 1000).await.expect("a good disk");
+            let range = file.range(cut - 1000, 2000).expect("a good disk").expect("it is cached");
+            assert_eq!(server.write_cached(&range).await.expect("it has room"), 2000);
+            log.truncate_to(Offset(45)).await.expect("a good disk");
+            let mut received = Vec::new();
+            while received.len() < expected.len() {
+                received.extend_from_slice(&client.read().await.expect("it receives"));
+            }
+            assert!(received == expected);
         })
     });
 }

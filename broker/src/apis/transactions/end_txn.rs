@@ -21,11 +21,26 @@ pub(crate) async fn handle(request: Request) -> Handled {
             producer_epoch: producer.epoch.0,
             ..Default::default()
         }),
+        Err(ErrorCode::INVALID_TXN_STATE) if may_precede_its_records(&request, &message) => {
+            let error_code = ErrorCode::CONCURRENT_TRANSACTIONS;
+            request.answer(&EndTxnResponse { error_code, ..Default::default() })
+        }
         Err(error_code) => {
             let error_code = error_versions::known(&request, error_code);
             request.answer(&EndTxnResponse { error_code, ..Default::default() })
         }
     }
+}
+
+/// Java's sender looks for unsent batches before it takes the next request, and an application can
+/// send and commit in between. The commit then finds no transaction, which is fatal. After a
+/// retriable error, the sender looks again. So each epoch gets one.
+fn may_precede_its_records(request: &Request, message: &EndTxnRequest<'_>) -> bool {
+    let producer = Some((message.producer_id, message.producer_epoch));
+    message.committed
+        && request.version >= NEW_EPOCH_FROM
+        && request.peer.software.borrow().is_java()
+        && request.peer.early_commit.replace(producer) != producer
 }
 
 async fn end(request: &Request, message: &EndTxnRequest<'_>) -> Result<Producer, ErrorCode> {

@@ -109,6 +109,7 @@ fn encode(
             });
         }
     }
+    spans.check_for(request);
     hints.name_all_if(|| request.peer.software.borrow().is_franz_go());
     let node_endpoints = hints.nodes().map(|node| NodeEndpoint {
         node_id: node.id,

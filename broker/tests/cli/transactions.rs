@@ -1,14 +1,15 @@
 //! What an operator sees of transactions: `consume --isolation-level`, `transaction`, the metrics.
 
-use std::io::{Read, Write};
+use std::fs::{self, File};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
 use rdkafka::ClientConfig;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 
-use crate::support::broker::{Broker, wait_until};
-use crate::support::command::{command, end, json, run};
+use crate::support::broker::{Broker, Directory, wait_until};
+use crate::support::command::{command, end, json, run, run_with};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -24,7 +25,7 @@ pub(super) fn metrics(broker: &Broker) -> String {
 }
 
 #[test]
-fn an_open_transaction_ends_read_committed_and_shows_in_the_metrics() {
+fn an_open_transaction_is_awaited_and_shows_in_the_metrics() {
     let broker = Broker::start(&["ringlane.metrics.listener=127.0.0.1:0"]);
     run(&broker, &["topic", "create", "t", "--partitions", "1"]);
     let mut config = ClientConfig::new();
@@ -42,10 +43,11 @@ fn an_open_transaction_ends_read_committed_and_shows_in_the_metrics() {
     producer.abort_transaction(TIMEOUT).expect("aborted");
     write("open");
 
-    assert_eq!(run(&broker, &["consume", "t", "-e"]), "committed\naborted\nopen\n");
-    let alone = ["consume", "t", "-e", "--isolation-level", "read_committed"];
-    assert_eq!(run(&broker, &alone), "committed\n");
-    assert_eq!(run(&broker, &[&alone[..], &["--group", "g"]].concat()), "committed\n");
+    let consume = |options: &str| {
+        let line = format!("consume t --isolation-level {options}");
+        command(&broker, &Vec::from_iter(line.split(' ')))
+    };
+    assert_eq!(end(consume("read_uncommitted -e"), b"").stdout, b"committed\naborted\nopen\n");
     let page = metrics(&broker);
     for line in [
         "ringlane_transactions_open 1",
@@ -53,6 +55,36 @@ fn an_open_transaction_ends_read_committed_and_shows_in_the_metrics() {
         "ringlane_last_stable_offset_lag_records{topic=\"t\",partition=\"0\"} 1",
     ] {
         assert!(page.lines().any(|found| found == line), "{line}: {page}");
+    }
+
+    run_with(&broker, &["produce", "t"], b"later\n");
+    let (all, directory) = ("committed\nopen\nlater\n", Directory::new());
+    let waiting = [
+        ("-e", all),
+        ("-e --group g", all),
+        ("--to 2200-01-01", all),
+        ("-e --from -2", "open\nlater\n"),
+    ]
+    .map(|(options, expected)| {
+        // A member of a group would wait for the reader of a pipe.
+        let path = directory.path(options);
+        let mut command = consume(&format!("read_committed {options}"));
+        let child = command.stdout(File::create(&path).expect("a file")).spawn().expect("a child");
+        (child, path, expected)
+    });
+    let impatient = end(consume("read_committed -e --timeout 2"), b"");
+    assert_eq!((impatient.code, &*impatient.stdout), (Some(1), &b"committed\n"[..]));
+    assert!(impatient.stderr.contains("offset 4 of t-0 has not ended"), "{}", impatient.stderr);
+    let waiting = waiting.map(|(mut child, path, expected)| {
+        let mut said = String::new();
+        BufReader::new(child.stderr.as_mut().expect("a pipe")).read_line(&mut said).expect("text");
+        assert!(said.contains("waiting for the open transaction at offset 4 of t-0"), "{said}");
+        (child, path, expected)
+    });
+    producer.commit_transaction(TIMEOUT).expect("committed");
+    for (mut child, path, expected) in waiting {
+        assert!(child.wait().expect("a child").success());
+        assert_eq!(fs::read_to_string(path).expect("text"), expected);
     }
 }
 

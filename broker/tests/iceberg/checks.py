@@ -19,7 +19,8 @@ PARTS = {part.__name__: part for part in [
     plain_json.exact, plain_json.seconds, plain_json.wide, documents.untyped, documents.replaced,
     stops.denied_bucket, current_state.migrations, current_state.mongodb,
     plain_json.reserved, plain_json.keys, stops.mismatch, stops.refusals, stops.plain_catalog, debezium.change_data_capture,
-    surroundings.gaps, surroundings.rollback, surroundings.location, surroundings.move, surroundings.tiered,
+    surroundings.gaps, surroundings.rollback, surroundings.open_transaction,
+    surroundings.location, surroundings.move, surroundings.tiered,
     surroundings.many_topics, surroundings.memory, surroundings.stock_kafka,
     surroundings.vended_credentials, surroundings.signatures]}
 

@@ -12,6 +12,7 @@ import botocore.awsrequest
 import botocore.credentials
 import botocore.session
 import tiered_setup
+from confluent_kafka import Producer
 from harness import StockKafka, check, free_port
 from lake import FOLDER, WORKER, Gateway, Worker, eventually, status
 from topics import Source
@@ -62,6 +63,21 @@ def rollback(source):
     eventually(lambda: any(copy.process.poll() is not None for copy in copies))
     check("with --until-end, the first of three copies ends when the table is complete",
           source.catalog.count("shop.undone") == 50_002 and [copy.wait() for copy in copies] == [0] * 3, copies[0].log)
+
+
+def open_transaction(source):
+    source.create("held")
+    slow = Producer({"bootstrap.servers": source.bootstrap, "transactional.id": "slow", "log_level": 0})
+    slow.init_transactions(60)
+    slow.begin_transaction()
+    slow.produce("held", "0")
+    slow.flush(60)
+    source.send("held", ["1"])
+    worker = source.worker("held", "--table", "shop.held", "--until-end")
+    eventually(lambda: "waiting for the open transaction" in worker.log or worker.process.poll() is not None)
+    slow.commit_transaction(60)
+    check("--until-end waits for a transaction that is open at the start",
+          worker.wait() == 0 and values(source, "held") == ["0", "1"], worker.log)
 
 
 def location(source):

@@ -1,7 +1,9 @@
 //! Which offset a position in a partition is (ListOffsets).
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
+use ringlane_reactor::LocalFuture;
 use ringlane_wire::messages::ListOffsetsRequest;
 use ringlane_wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsTopic};
 
@@ -25,6 +27,9 @@ pub enum Position {
 
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
+
+/// How often a wait for transactions asks for the last stable offsets.
+const STABLE_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The offset of a position.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -76,6 +81,33 @@ impl Client {
             }
         }
         Ok(wanted.iter().map(|(partition, _)| found[partition]).collect())
+    }
+
+    /// Waits up to `timeout` for the transactions that began before `ends`, which are offsets by
+    /// partition. Returns the last stable offset of each partition in which one is still open.
+    ///
+    /// # Errors
+    /// As [`Self::list_offsets`].
+    pub fn await_transactions<'a>(
+        &'a self,
+        topic: &'a str,
+        mut ends: BTreeMap<i32, i64>,
+        timeout: Duration,
+    ) -> LocalFuture<'a, Result<Vec<OffsetAt>, Error>> {
+        Box::pin(async move {
+            let began = self.reactor().now();
+            loop {
+                let wanted = Vec::from_iter(ends.keys().map(|index| (*index, Position::Latest)));
+                let mut held =
+                    self.list_offsets_as(Isolation::ReadCommitted, topic, &wanted).await?;
+                held.retain(|stable| stable.offset < ends[&stable.partition]);
+                if held.is_empty() || self.reactor().now() - began >= timeout {
+                    return Ok(held);
+                }
+                ends = held.iter().map(|at| (at.partition, ends[&at.partition])).collect();
+                self.reactor().sleep(STABLE_POLL_INTERVAL).await;
+            }
+        })
     }
 
     /// Asks each leader once; what was found is in `found` also when another one failed.

@@ -10,7 +10,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_client::{
-    Assignor, Client, CommittedOffset, Committer, GroupConfig, GroupSession, Isolation,
+    Assignor, Client, CommittedOffset, Committer, GroupConfig, GroupSession, Isolation, OffsetAt,
     Position as Place,
 };
 use ringlane_reactor::{Either, Queue, race};
@@ -91,9 +91,14 @@ impl Worker {
     ) -> Result<(), Error> {
         let (reactor, mut stop, mut is_first) = (&self.context.reactor, pin!(stop), true);
         loop {
-            let joined =
-                race(stop.as_mut(), self.join(session, std::mem::take(&mut is_first))).await;
-            let Either::Second(joined) = joined else { return Ok(()) };
+            let joining = async {
+                let (topics, shares) = self.join(session, is_first).await?;
+                if std::mem::take(&mut is_first) && self.context.settings.until_end {
+                    self.await_transactions(&topics).await?;
+                }
+                Ok::<_, Error>((topics, shares))
+            };
+            let Either::Second(joined) = race(stop.as_mut(), joining).await else { return Ok(()) };
             let (topics, shares) = joined?;
             let committer = session.committer().expect("it has joined");
             let mut generation = Generation::new(&self.context, &self.client, shares.clone());
@@ -117,6 +122,32 @@ impl Worker {
                 return end;
             }
         }
+    }
+
+    /// The goals are last stable offsets. They cover all records that exist now only after the
+    /// transactions that are open now have ended.
+    async fn await_transactions(&self, topics: &Topics) -> Result<(), Error> {
+        let client = &self.client;
+        for (topic, (_, count)) in topics {
+            let wanted = Vec::from_iter((0..*count as i32).map(|of| (of, Place::Latest)));
+            let ends = client.list_offsets(topic, &wanted).await?;
+            let ends = BTreeMap::from_iter(ends.iter().map(|end| (end.partition, end.offset)));
+            let open_after = async |timeout| {
+                let held = client.await_transactions(topic, ends.clone(), timeout).await?;
+                Ok::<_, Error>(held.first().map(|OffsetAt { partition, offset, .. }| {
+                    format!("the open transaction at offset {offset} of {topic}-{partition}")
+                }))
+            };
+            let Some(open) = open_after(Duration::ZERO).await? else { continue };
+            info!("waiting for {open}, which holds back the later records");
+            if let Some(open) = open_after(client.config().retry_timeout).await? {
+                return Err(Error::Stopped(format!(
+                    "{open} has not ended, so nothing was loaded; run the worker again, or find \
+                     the producer with `ringlane transaction producers {topic}`"
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// With `until.end`, notes where each partition ends, unless it has ended earlier before.

@@ -7,6 +7,7 @@ mod json_text;
 mod lines;
 mod pipe;
 mod source;
+mod transactions;
 mod written;
 
 use std::io::{self, IsTerminal};
@@ -97,7 +98,8 @@ pub struct Consume {
     /// Exit after this many records.
     #[arg(long, short = 'n', value_name = "COUNT")]
     max_messages: Option<u64>,
-    /// Exit at the current end of the topic.
+    /// Exit at the current end of the topic. With `read_committed`, wait up to --timeout for the
+    /// transactions that are open now, and fail if one has not ended by then.
     #[arg(long, short = 'e')]
     until_end: bool,
     /// How each record is printed.

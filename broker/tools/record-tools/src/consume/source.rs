@@ -14,6 +14,7 @@ use ringlane_client::{
 use ringlane_reactor::Instant;
 
 use super::Consume;
+use super::transactions::{Offsets, Wait};
 
 /// How often it checks for the end while no records come: positions also move without them.
 const LOOK: Duration = Duration::from_millis(200);
@@ -21,12 +22,10 @@ const LOOK: Duration = Duration::from_millis(200);
 /// After so long without records, it asks whether the ends that it waits for still exist.
 const STALL: Duration = Duration::from_secs(2);
 
-/// An offset for each topic and partition.
-type Offsets = BTreeMap<(Rc<str>, i32), i64>;
-
 pub(super) struct Source {
     client: Client,
     isolation: Isolation,
+    is_quiet: bool,
     reader: Reader,
     /// Where each partition ended at the start, if that is where to end.
     ends: Option<Offsets>,
@@ -53,7 +52,7 @@ async fn offsets(
     client: &Client,
     topics: &[String],
     args: &Consume,
-    place: Place,
+    (place, isolation): (Place, Isolation),
     latest: Option<&Offsets>,
 ) -> Result<Offsets, Error> {
     let mut offsets = Offsets::new();
@@ -67,12 +66,42 @@ async fn offsets(
             Some(OffsetAt { partition, offset, timestamp: -1 })
         };
         let found = match partitions.iter().map(end).collect::<Option<Vec<_>>>() {
-            Some(ends) => place.find_before(args.isolation(), client, name, &ends).await?,
-            None => place.find_as(args.isolation(), client, name, &partitions).await?,
+            Some(ends) => place.find_before(isolation, client, name, &ends).await?,
+            None => place.find_as(isolation, client, name, &partitions).await?,
         };
         offsets.extend(found.iter().map(|at| ((topic.name.clone(), at.partition), at.offset)));
     }
     Ok(offsets)
+}
+
+/// Returns where the partitions end, with the records that open transactions hold back.
+async fn high_watermarks(
+    client: &Client,
+    topics: &[String],
+    args: &Consume,
+) -> Result<Offsets, Error> {
+    let latest = (Place::At(Position::Latest), Isolation::ReadUncommitted);
+    offsets(client, topics, args, latest, None).await
+}
+
+/// Returns the offsets of --from or --to.
+async fn bound(
+    client: &Client,
+    topics: &[String],
+    args: &Consume,
+    place: Place,
+    latest: Option<&Offsets>,
+) -> Result<Offsets, Failure> {
+    let isolation = match place {
+        // Otherwise a time after the start of an open transaction would mean that start.
+        Place::At(Position::Timestamp(_)) | Place::Ago(_) => Isolation::ReadUncommitted,
+        _ => args.isolation(),
+    };
+    // Records can be counted only once it is known which of them are committed.
+    if let (Place::Last(1..), Some(ends), Isolation::ReadCommitted) = (place, latest, isolation) {
+        Wait::begin(client, args.quiet).finish(ends).await?;
+    }
+    Ok(offsets(client, topics, args, (place, isolation), latest).await?)
 }
 
 /// Moves each start that lies beyond its partition back to that partition's end, because a broker
@@ -87,7 +116,7 @@ async fn lower_starts(
     let Place::At(Position::Offset(from)) = args.from else { return Ok(Offsets::new()) };
     let mut short = match latest {
         Some(latest) => latest,
-        None => offsets(client, topics, args, Place::At(Position::Latest), None).await?,
+        None => high_watermarks(client, topics, args).await?,
     };
     short.retain(|place, end| *end < from && starts.contains_key(place));
     // An offset that no partition has reached is probably a mistake, so nothing waits for it.
@@ -111,15 +140,15 @@ impl Source {
         for name in topics {
             client.topic(name).await?;
         }
-        let isolation = args.isolation();
+        let (isolation, is_quiet) = (args.isolation(), args.quiet);
         let consumer = ConsumerConfig { isolation, ..Default::default() };
         let mut latest = None;
         if args.until_end || args.to.is_some() {
-            latest = Some(offsets(client, topics, args, Place::At(Position::Latest), None).await?);
+            latest = Some(high_watermarks(client, topics, args).await?);
         }
         let mut ends = latest.clone();
         if let (Some(to), Some(ends)) = (args.to, &mut ends) {
-            for (partition, offset) in offsets(client, topics, args, to, latest.as_ref()).await? {
+            for (partition, offset) in bound(client, topics, args, to, latest.as_ref()).await? {
                 ends.entry(partition).and_modify(|end| *end = offset.min(*end));
             }
         }
@@ -135,10 +164,10 @@ impl Source {
             let reader = Reader::Member(Box::new(member));
             let client = client.clone();
             let awaited = Offsets::new();
-            return Ok(Self { client, isolation, reader, ends, awaited, growing: None });
+            return Ok(Self { client, isolation, is_quiet, reader, ends, awaited, growing: None });
         }
         // Looked up first: whoever starts at the end of a partition is done with it at once.
-        let mut starts = offsets(client, topics, args, args.from, latest.as_ref()).await?;
+        let mut starts = bound(client, topics, args, args.from, latest.as_ref()).await?;
         let awaited = lower_starts(client, topics, args, &mut starts, latest).await?;
         let reset = match args.from {
             Place::At(Position::Latest) => OffsetReset::Latest,
@@ -163,13 +192,14 @@ impl Source {
         };
         let growing = Some(growing).filter(|_| ends.is_none() && args.partitions.is_empty());
         let reader = Reader::Alone(consumer);
-        Ok(Self { client: client.clone(), isolation, reader, ends, awaited, growing })
+        Ok(Self { client: client.clone(), isolation, is_quiet, reader, ends, awaited, growing })
     }
 
     /// The next piece; `None` at the end.
     pub(super) async fn next(&mut self) -> Result<Option<Fetched>, Failure> {
         let reactor = self.client.reactor().clone();
         let mut stalls_at = reactor.now() + STALL;
+        let mut wait = Wait::begin(&self.client, self.is_quiet);
         loop {
             if self.is_at_end() {
                 return Ok(None);
@@ -206,6 +236,11 @@ impl Source {
                 _ => {
                     // The consumer reports why a leader does not respond.
                     let _ = reactor.timeout(STALL, self.lower_ends()).await;
+                    let awaited = self.awaited_commits();
+                    let open = reactor.timeout(STALL, wait.find(&awaited, Duration::ZERO)).await;
+                    if let Ok(Ok(Some(open))) = open {
+                        wait.report(&open)?;
+                    }
                     stalls_at = reactor.now() + STALL;
                 }
             }
@@ -220,7 +255,7 @@ impl Source {
             wanted.entry(topic.clone()).or_default().push((*partition, Position::Latest));
         }
         for (topic, wanted) in wanted {
-            for latest in self.client.list_offsets_as(self.isolation, &topic, &wanted).await? {
+            for latest in self.client.list_offsets(&topic, &wanted).await? {
                 let OffsetAt { partition, offset, .. } = latest;
                 let end = ends.get_mut(&(topic.clone(), partition));
                 if let Some(end) = end.filter(|end| offset < **end) {
@@ -233,6 +268,17 @@ impl Source {
             }
         }
         Ok(())
+    }
+
+    /// Returns the offset after each position that is before its end, if an open transaction can
+    /// keep the reader from it.
+    fn awaited_commits(&self) -> Offsets {
+        let ends = self.ends.as_ref().filter(|_| self.isolation == Isolation::ReadCommitted);
+        let next = |(topic, partition, position): (Rc<str>, i32, Option<i64>)| {
+            let (place, position) = ((topic, partition), position?);
+            (position < *ends?.get(&place)?).then_some((place, position + 1))
+        };
+        self.positions().into_iter().filter_map(next).collect()
     }
 
     /// Returns whether `fetched` is after its partition's end, and stops reading that partition.

@@ -75,7 +75,11 @@ fn an_export_has_only_committed_records_also_if_their_markers_are_in_a_later_seg
     fs::write(partition.join(format!("{:020}.log.deleted", 0)), encoded[..5].concat())
         .expect("room");
     fs::write(partition.join(format!("{:020}.log", 5)), encoded[5..].concat()).expect("room");
-    let told = objects(&["dump", "--export", "--deleted"], &partition, 0);
+    let doubted = super::logs::log(&["dump", "--export", "--deleted"], &partition);
+    let doubts = ["is not a log of a data directory", "the transaction at offset 4 has no marker"];
+    assert!(doubts.iter().all(|doubt| doubted.stderr.contains(doubt)), "{}", doubted.stderr);
+    assert_eq!(doubted.code, Some(1));
+    let told = objects(&["dump", "--export", "--deleted", "--accept-doubts"], &partition, 0);
     let told = Vec::from_iter(told.iter().map(|it| json!([it["partition"], it["value"]])));
     assert_eq!(told, [json!([4, "one"]), json!([4, "two"])]);
 }

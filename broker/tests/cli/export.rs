@@ -105,6 +105,21 @@ fn a_missing_segment_fails_the_export_wherever_it_was() {
 }
 
 #[test]
+fn an_export_fails_unless_the_metadata_is_as_new_as_the_logs() {
+    let (_directory, data) = stopped();
+    let (elsewhere, name) = (Directory::new(), "__cluster_metadata-0");
+    let of = |holder: &Path| format!("--topic t --metadata {}", holder.display());
+    export(&data, &of(&data.join("."))).is(0, 0..1100, "0..1100");
+    fs::rename(data.join(name), elsewhere.path(name)).expect("the metadata");
+    export(&data, "--topic t").is(1, 0..1100, "without __cluster_metadata-0 it is unknown");
+    let copy = of(&elsewhere.path(""));
+    export(&data, &copy).is(1, 0..1100, "may be older than these logs");
+    export(&data, &format!("{copy} --accept-doubts")).is(0, 0..1100, "may be older");
+    fs::remove_file(&segments(&data)[1]).expect("a segment");
+    assert_eq!(export(&data, &format!("{copy} --accept-doubts")).code, Some(1));
+}
+
+#[test]
 fn topics_of_one_name_are_told_apart_and_a_leftover_is_no_partition() {
     let broker = Broker::start(&[]);
     let (data, first) = (broker.data_directory(), create(&broker, &["--partitions=2"], 3));
@@ -142,7 +157,7 @@ fn a_tiered_topic_is_exported_as_far_as_the_disk_has_it() {
     export(&data, "--topic t").is(1, 0..0, "the offsets 0..7 are only in the remote store");
     let (_other, without_uploads) = stopped();
     let outdated = format!("--topic t --metadata {}", without_uploads.display());
-    export(&data, &outdated).is(0, 0..0, "the offsets before 7 have left the disk");
+    export(&data, &outdated).is(1, 0..0, "the offsets before 7 have left the disk");
 
     for arguments in [
         "topic alter t --set retention.bytes=1",

@@ -7,7 +7,7 @@ use crate::support::broker::{Directory, wait_until};
 use crate::support::ports::free_ports;
 
 #[test]
-fn an_export_says_that_its_replica_was_not_in_sync() {
+fn an_export_fails_if_its_replica_was_not_in_sync() {
     let (directory, port) = (Directory::new(), free_ports(3));
     let _first = start(&directory, &node(&directory, 1, port));
     let second = start(&directory, &node(&directory, 2, port));
@@ -19,13 +19,14 @@ fn an_export_says_that_its_replica_was_not_in_sync() {
         let mut command = ringlane();
         command.args(["log", "dump", "--export", "--topic=t"]).arg(directory.path(data));
         let output = command.arg("--metadata").arg(directory.path("data-1")).output().unwrap();
-        output.status.success().then(|| String::from_utf8(output.stderr).expect("text"))
+        (output.status.success(), String::from_utf8(output.stderr).expect("text"))
     };
-    wait_until("the second broker has its replica", || export("data-2"));
+    wait_until("the second broker has its replica", || export("data-2").0.then_some(()));
     drop(second);
     let warning = "t-0 was not in sync on this broker";
-    let said =
-        wait_until("it has left the ISR", || export("data-2").filter(|it| it.contains(warning)));
-    assert!(said.contains("from one of the brokers 1"), "{said}");
-    assert!(!wait_until("the leader exports", || export("data-1")).contains(warning));
+    let (is_success, said) = wait_until("it has left the ISR", || {
+        Some(export("data-2")).filter(|(_, said)| said.contains(warning))
+    });
+    assert!(!is_success && said.contains("from one of the brokers 1"), "{said}");
+    wait_until("the leader exports", || export("data-1").0.then_some(()));
 }

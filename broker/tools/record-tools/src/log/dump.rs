@@ -55,7 +55,8 @@ pub(crate) struct Dump {
     #[arg(long)]
     json: bool,
     /// Print only the committed records, in the format that `ringlane produce --json` reads. The
-    /// offsets of each partition go to standard error. The exit code is 1 if records are missing.
+    /// offsets of each partition go to standard error. The exit code is 1 if records are missing,
+    /// or if the files cannot show that none are.
     #[arg(long, conflicts_with_all = ["records", "deep", "all"])]
     export: bool,
     /// Export deleted data that is still on disk: a deleted topic, or the records that retention,
@@ -69,6 +70,10 @@ pub(crate) struct Dump {
     /// The metadata says which partitions exist, and which records are in the remote store.
     #[arg(long, value_name = "DIR", requires = "export")]
     metadata: Option<PathBuf>,
+    /// Exit with 0 if the export cannot be shown to be complete, as that of a replica that was not
+    /// in sync. Records that are known to be missing still make it fail.
+    #[arg(long, requires = "export")]
+    accept_doubts: bool,
 }
 
 impl Dump {
@@ -95,6 +100,7 @@ impl Dump {
                 partition: self.partition,
                 is_deleted: self.deleted,
                 metadata: self.metadata.as_deref(),
+                accepts_doubts: self.accept_doubts,
             };
             return export::run(&reactor, selection).await;
         }

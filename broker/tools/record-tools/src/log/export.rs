@@ -1,6 +1,6 @@
 //! `ringlane log dump --export`: prints the committed records in a topic's files as the JSON that
-//! `ringlane produce --json` reads. It says which offsets it has found, and fails if any are
-//! missing.
+//! `ringlane produce --json` reads. It says which offsets it has found, and fails unless it can
+//! show that none are missing.
 
 mod selection;
 mod source;
@@ -29,15 +29,22 @@ pub(super) async fn run(reactor: &Reactor, selection: Selection<'_>) -> Result<(
     let disk = reactor.disk();
     let choice = selection.choose(reactor).await?;
     let progress = Progress::new(reactor, None);
-    let mut export = Export { disk: &disk, progress, buffer: Vec::new(), fault_count: 0 };
+    let mut export =
+        Export { disk: &disk, progress, buffer: Vec::new(), fault_count: 0, doubt_count: 0 };
     for source in &choice.sources {
         export.source(source).await?;
     }
     choice.faults.iter().for_each(|fault| export.fault(fault));
-    match export.fault_count {
-        0 => Ok(()),
-        _ => Err(Failure::Failed("some records are missing from the output; see above".into())),
+    choice.doubts.iter().for_each(|doubt| export.doubt(doubt));
+    if export.fault_count > 0 {
+        return Err(Failure::Failed("some records are missing from the output; see above".into()));
     }
+    if export.doubt_count > 0 && !selection.accepts_doubts {
+        let sentence = "the output may be incomplete; see above, or pass --accept-doubts to take \
+                        it as it is";
+        return Err(Failure::Failed(sentence.into()));
+    }
+    Ok(())
 }
 
 struct Export<'a> {
@@ -45,6 +52,7 @@ struct Export<'a> {
     progress: Progress,
     buffer: Vec<u8>,
     fault_count: u64,
+    doubt_count: u64,
 }
 
 /// What was found of one partition.
@@ -81,6 +89,11 @@ impl Tally {
 impl Export<'_> {
     fn fault(&mut self, what: &str) {
         self.fault_count += 1;
+        tell(format!("ringlane: {what}"));
+    }
+
+    fn doubt(&mut self, what: &str) {
+        self.doubt_count += 1;
         tell(format!("ringlane: {what}"));
     }
 
@@ -135,6 +148,14 @@ impl Export<'_> {
         self.flush()?;
         tally.exclude(batches.end()..UNBOUNDED);
         tell(format!("{name}: {}", tally.sentence()));
+        // A commit is acknowledged before its markers are written.
+        let open = uncommitted.and_then(|it| it.first_open()).filter(|at| *at < batches.end());
+        if let Some(offset) = open {
+            self.doubt(&format!(
+                "{name}: the transaction at offset {offset} has no marker, and may have been \
+                 committed; export again after its end, or from another replica"
+            ));
+        }
         Ok(())
     }
 

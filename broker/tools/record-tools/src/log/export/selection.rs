@@ -30,6 +30,7 @@ pub(in crate::log) struct Selection<'a> {
     pub(in crate::log) partition: Option<i32>,
     pub(in crate::log) is_deleted: bool,
     pub(in crate::log) metadata: Option<&'a Path>,
+    pub(in crate::log) accepts_doubts: bool,
 }
 
 /// The logs of one topic.
@@ -38,6 +39,8 @@ pub(super) struct Choice {
     pub(super) sources: Vec<Source>,
     /// What is known to be out of reach.
     pub(super) faults: Vec<String>,
+    /// Why the sources cannot be shown to have all records.
+    pub(super) doubts: Vec<String>,
     /// Which topic it is, for the user.
     description: String,
     is_deleted_topic: bool,
@@ -51,6 +54,8 @@ struct Directory<'a> {
     /// The directory of the cluster's metadata, and what that has.
     holder: PathBuf,
     image: Option<ClusterImage>,
+    /// Whether the metadata is as new as the logs: it lies beside them, or a running node has it.
+    is_image_current: bool,
     attempts: usize,
     now_ms: i64,
 }
@@ -98,14 +103,18 @@ impl Selection<'_> {
                 directory.live(Some(id), vec![one], self.is_deleted).await?
             }
             None => {
-                tell(format!(
-                    "ringlane: {} is not a log of a data directory: without the checkpoint and \
-                     the journal, it is unknown where the log starts and ends",
+                let doubt = format!(
+                    "{} is not a log of a data directory: without the checkpoint and the journal, \
+                     it is unknown where the log starts and ends",
                     one.path.display()
-                ));
+                );
                 let log = StoredLog::of_directory(&disk, &one.path).await?;
                 let of = if self.is_deleted { Source::of_removed } else { Source::of_live };
-                Choice { sources: vec![of(one, log, None)], ..Choice::default() }
+                Choice {
+                    sources: vec![of(one, log, None)],
+                    doubts: vec![doubt],
+                    ..Choice::default()
+                }
             }
         };
         if self.is_deleted && choice.is_empty() { Err(self.nothing(false)) } else { Ok(choice) }
@@ -221,18 +230,32 @@ fn head(image: &ClusterImage, id: TopicId, index: PartitionIndex) -> Option<Head
     Head::decode(&image.record(RecordKind::REMOTE_HEADS, &key)?.bytes)
 }
 
-/// Returns a warning if the replica on `node` need not have all committed records.
-fn lag_warning(topic: &Topic, index: PartitionIndex, node: BrokerId) -> Option<String> {
-    let Partition { isr, elr, .. } = topic.partition(index)?;
+/// Returns a doubt if the replica on `node` need not have all committed records.
+fn lag_doubt(
+    (image, topic): (&ClusterImage, &Topic),
+    index: PartitionIndex,
+    node: BrokerId,
+) -> Option<String> {
+    let Partition { leader, isr, elr, replicas, .. } = topic.partition(index)?;
+    let name = format!("{}-{index}", topic.name);
     let complete = Vec::from_iter(isr.iter().chain(elr).map(|broker| broker.0));
-    (!complete.is_empty() && !complete.contains(&node.0)).then(|| {
-        format!(
-            "ringlane: {}-{index} was not in sync on this broker, and may lack its newest records; \
-             export it from one of the brokers {}",
-            topic.name,
+    if !complete.is_empty() && !complete.contains(&node.0) {
+        return Some(format!(
+            "{name} was not in sync on this broker, and may lack its newest records; export it \
+             from one of the brokers {}",
             list(&complete)
+        ));
+    }
+    (image.commits_by_quorum(topic) && replicas.len() > 1 && *leader != Some(node)).then(|| {
+        format!(
+            "{name} has quorum commit, so only its leader is sure to have its newest records; \
+             export it from there, or from the replica that ends last"
         )
     })
+}
+
+async fn is_in_use(disk: &Disk, directory: &Path) -> bool {
+    matches!(inspect::lock(disk, directory).await, Err(StorageError::InUse(_)))
 }
 
 impl<'a> Directory<'a> {
@@ -242,14 +265,20 @@ impl<'a> Directory<'a> {
         metadata: Option<&Path>,
     ) -> Result<Self, Failure> {
         let (disk, holder) = (reactor.disk(), metadata.unwrap_or(path).join(DIRECTORY_NAME));
-        let is_in_use = matches!(inspect::lock(&disk, path).await, Err(StorageError::InUse(_)));
-        let attempts = if is_in_use { ATTEMPTS_MAX } else { 1 };
+        let attempts = if is_in_use(&disk, path).await { ATTEMPTS_MAX } else { 1 };
+        let is_image_current = match metadata {
+            Some(other) if other.canonicalize().ok() != path.canonicalize().ok() => {
+                is_in_use(&disk, other).await
+            }
+            _ => true,
+        };
         let image = read_image(&disk, &holder, attempts).await;
         if image.is_none() && metadata.is_some() {
             return Err(Failure::Usage(format!("{} has no controller data", holder.display())));
         }
         let node = LogDirectory::identity(reactor, path).await.map(|meta| BrokerId(meta.node_id));
-        Ok(Self { disk, path, node, holder, image, attempts, now_ms: reactor.wall_clock_ms() })
+        let now_ms = reactor.wall_clock_ms();
+        Ok(Self { disk, path, node, holder, image, is_image_current, attempts, now_ms })
     }
 
     fn topic(&self, id: Option<TopicId>) -> Option<&Topic> {
@@ -301,7 +330,8 @@ impl<'a> Directory<'a> {
             let index = partition.partition;
             let head = image.zip(id).and_then(|(image, id)| head(image, id, index));
             // Metadata from elsewhere may be older than the log's first upload.
-            let may_lack_uploads = head.is_none() && self.holder.parent() != Some(self.path);
+            let may_lack_uploads =
+                head.is_none() && !(self.is_image_current && self.topic(id).is_some());
             let source = of(partition, log, head);
             let Range { start, end } = source.offsets;
             if Offset::ZERO < start && if removed { start < end } else { may_lack_uploads } {
@@ -310,20 +340,35 @@ impl<'a> Directory<'a> {
                     "ringlane: {topic}-{index}: the offsets before {start} have left the disk"
                 ));
             }
-            let replica = self.topic(id).zip(self.node).filter(|_| !removed);
-            replica
-                .and_then(|(topic, node)| lag_warning(topic, index, node))
-                .into_iter()
-                .for_each(tell);
+            let replica = self.image.as_ref().zip(self.topic(id)).zip(self.node);
+            let replica = replica.filter(|_| !removed);
+            choice.doubts.extend(replica.and_then(|(topic, node)| lag_doubt(topic, index, node)));
             choice.sources.push(source);
         }
-        if self.image.is_none() && !choice.sources.is_empty() && !(removed && choice.is_empty()) {
-            tell(format!(
-                "ringlane: without {DIRECTORY_NAME}, it is unknown whether other directories or a \
-                 remote store have more of this topic; specify its directory with --metadata"
-            ));
-        }
+        choice.doubts.extend(self.metadata_doubt(id, &choice.sources));
         Ok(choice)
+    }
+
+    /// Only the metadata says which partitions exist, which replicas are in sync, and what is in a
+    /// remote store. Returns why it may not say so for `sources`.
+    fn metadata_doubt(&self, id: Option<TopicId>, sources: &[Source]) -> Option<String> {
+        let holder = self.holder.display();
+        let knows = |source: &Source| {
+            self.topic(id).is_some_and(|it| it.partition(source.partition.partition).is_some())
+        };
+        let cause = if self.image.is_none() {
+            format!("without {DIRECTORY_NAME}")
+        } else if !sources.iter().all(knows) {
+            format!("{holder} does not know all of these logs, so")
+        } else if !self.is_image_current {
+            format!("{holder} may be older than these logs, so")
+        } else {
+            return None;
+        };
+        Some(format!(
+            "{cause} it is unknown whether other directories or a remote store have more of this \
+             topic; specify the directory of a running node's metadata with --metadata"
+        ))
     }
 
     /// Says where the partitions are that `choice` lacks.
@@ -385,6 +430,10 @@ impl<'a> Directory<'a> {
                     list(&absent)
                 )
             }));
+        } else if wanted.partition.is_none() {
+            let doubt = "it is unknown how many partitions the deleted topic had; export each \
+                         with --partition";
+            choice.doubts.push(doubt.into());
         }
         Ok((!found.is_empty()).then_some(choice))
     }

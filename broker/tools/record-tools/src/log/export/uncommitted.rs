@@ -27,6 +27,12 @@ impl Uncommitted {
         }
     }
 
+    /// Returns where the oldest transaction without a marker begins.
+    pub(super) fn first_open(&self) -> Option<Offset> {
+        let last = self.0.values().filter_map(|ranges| ranges.last());
+        last.filter(|range| range.end == OPEN).map(|range| range.start).min()
+    }
+
     pub(super) fn contains(&self, batch: &Batch) -> bool {
         let ranges = self.0.get(&batch.producer_id).map_or(&[][..], Vec::as_slice);
         let index = ranges.partition_point(|range| range.end <= batch.base_offset);

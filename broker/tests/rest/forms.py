@@ -219,3 +219,10 @@ def refusals(proxy):
     rows = proxy.produce("strict", [{"value": noise}, {"value": "small"}], "string")[1]["offsets"]
     same("a record beyond the topic's limit fails alone, and nothing else was stored",
          [(row["error_code"], row["offset"]) for row in rows], [(50002, None), (None, 0)])
+    status, body = proxy.produce("strict", [{"value": noise}], "string")
+    same("a request that stores nothing fails", (status, body["error_code"], body["offsets"][0]["error_code"]), (413, 413, 50002))
+    bad, good = (json.dumps({"partition_id": partition}) for partition in (1, 0))
+    for title, options in [("with a length", []), ("in chunks", ["-H", "Transfer-Encoding: chunked"])]:
+        responses = [proxy.text("/v3/clusters/any/topics/strict/records", "-H", "Content-Type: application/json", *options, body=body)
+                     for body in (bad + bad, bad + good)]
+        same(f"so does one of version 3 {title}", [(status, len(text.splitlines())) for status, text in responses], [(404, 2), (200, 2)])

@@ -285,7 +285,8 @@ impl Proxy {
                 let topic = (*topic).to_owned();
                 let reports =
                     produce::v3::produce((service.clone(), caller), (request, body), topic);
-                Ok(respond(200, media::JSON, Box::pin(reports).await?))
+                let (status, reports) = Box::pin(reports).await?;
+                Ok(respond(status, media::JSON, reports))
             }
             // Some senders try the URL before they accept it.
             ("HEAD", ["webhooks", _, ..]) => Ok(whole(200, Vec::new())),

@@ -2,6 +2,7 @@
 
 mod backlog;
 pub(crate) mod endpoint;
+mod outcome;
 mod selection;
 mod splitter;
 pub(crate) mod v2;

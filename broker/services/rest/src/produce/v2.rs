@@ -9,6 +9,7 @@ use ringlane_http::{Progress, Request};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
+use super::outcome::Outcome;
 use super::{Encoding, Outgoing, PENDING_BYTES_MAX, PENDING_MAX};
 use crate::body::{self, Body};
 use crate::caller::Caller;
@@ -175,19 +176,20 @@ fn encode(
     records.into_iter().map(encode).collect()
 }
 
-/// A response. As in Confluent's proxy, the status is 200 even if records have failed, unless one
-/// was denied.
+/// A response. The status is 200 even if some records have failed, unless one was denied: a caller
+/// that sent them all again would duplicate the others.
 struct Offsets {
-    status: u16,
+    outcome: Outcome,
     json: Vec<u8>,
 }
 
 impl Offsets {
     fn new(count: usize) -> Self {
-        Self { status: 200, json: Vec::with_capacity(64 + 80 * count) }
+        Self { outcome: Outcome::default(), json: Vec::with_capacity(64 + 80 * count) }
     }
 
     fn push(&mut self, result: &Result<Acknowledged>) {
+        self.outcome.note(result);
         let json = &mut self.json;
         json.extend_from_slice(if json.is_empty() { b"{\"offsets\":[" } else { b"," });
         match result {
@@ -202,7 +204,6 @@ impl Offsets {
                     error::FORBIDDEN | error::RETRIABLE => *code,
                     _ => error::KAFKA,
                 };
-                self.status = if code == error::FORBIDDEN { 403 } else { self.status };
                 _ = write!(
                     json,
                     r#"{{"partition":null,"offset":null,"error_code":{code},"error":"#
@@ -214,7 +215,7 @@ impl Offsets {
     }
 
     fn finish(self, encodings: [&Encoding; 2]) -> (u16, Vec<u8>) {
-        let Self { status, mut json } = self;
+        let Self { outcome, mut json } = self;
         json.push(b']');
         for (part, encoding) in ["key", "value"].into_iter().zip(encodings) {
             _ = match encoding {
@@ -224,7 +225,12 @@ impl Offsets {
                 _ => write!(json, r#","{part}_schema_id":null"#),
             };
         }
+        let failure = outcome.denial().or(outcome.failure());
+        if let Some(Error { code, message }) = failure {
+            _ = write!(json, r#","error_code":{code},"message":"#);
+            json::push_string(&mut json, message);
+        }
         json.push(b'}');
-        (status, json)
+        (failure.map_or(200, Error::status), json)
     }
 }

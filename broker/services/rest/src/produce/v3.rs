@@ -18,6 +18,7 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 
 use super::backlog::Backlog;
+use super::outcome::Outcome;
 use super::splitter::Splitter;
 use super::{Encoding, Outgoing, PENDING_BYTES_MAX, PENDING_MAX};
 use crate::body::{self, Body};
@@ -35,6 +36,10 @@ use crate::writer::Writer;
 const RECORD_OVERHEAD_BYTES: usize = 512;
 /// A client that pauses this long within a body of known length may be waiting for its reports.
 const PAUSE_MAX: Duration = Duration::from_secs(10);
+/// The client of a stream may be waiting for the head of the response after this pause.
+const STREAM_PAUSE_MAX: Duration = Duration::from_millis(200);
+/// After so long, a stream whose records all fail gets its reports although it has not ended.
+const FIRST_REPORT_DELAY_MAX: Duration = Duration::from_secs(1);
 /// How long the rest of a stream is read after its last report.
 const DISCARD_MAX: Duration = Duration::from_secs(30);
 
@@ -71,7 +76,7 @@ struct Part {
 }
 
 /// A report, once its record is acknowledged.
-type Report = LocalFuture<'static, Vec<u8>>;
+type Report = LocalFuture<'static, Result<Vec<u8>>>;
 
 struct Producing {
     service: Rc<Service>,
@@ -95,6 +100,7 @@ struct Producing {
     recent: [Option<(Wanted, Encoding)>; 2],
     /// Why the topic was not found, until the next chunk. Each lookup waits for it a while.
     unavailable: Option<Error>,
+    outcome: Outcome,
 }
 
 /// Passes reports from the task that produces to the response.
@@ -104,12 +110,13 @@ struct Outbox {
     changed: Notify,
 }
 
-/// Once a record was read, the status is 200, and only the reports tell what became of them.
+/// Returns the status and the reports. The status is that of an error if the request has ended
+/// without a stored record before the response had to begin.
 pub(crate) async fn produce(
     (service, caller): (Rc<Service>, Rc<Caller>),
     (request, body): (Request, &mut Option<Body>),
     topic: String,
-) -> Result<ResponseBody> {
+) -> Result<(u16, ResponseBody)> {
     let len_bytes = body.as_ref().and_then(|body| body.raw().remaining());
     let is_small = len_bytes.is_some_and(|bytes| bytes <= service.config.body_bytes_max as u64);
     service.check_reachable(&topic)?;
@@ -125,27 +132,27 @@ pub(crate) async fn produce(
     let is_withheld = body.raw().is_withheld();
     let mut producing = Box::new(Producing::new((service.clone(), caller), (request, body), topic));
     let mut backlog = Backlog::new(account.force(0));
-    if len_bytes.is_some() {
+    let has_ended = if len_bytes.is_some() {
         // nginx stops sending a body once its response has begun.
-        let has_ended = loop {
-            match producing.next_reports().await {
-                Some(reports) if reports.is_empty() => break false,
-                Some(reports) => backlog.push(&reports),
-                None => break true,
-            }
-        };
+        let has_ended = producing.read_whole(&mut backlog).await;
         producing.discard_unread().await;
-        if has_ended && !backlog.is_compressed() {
-            let all = Vec::from_iter(std::iter::from_fn(|| backlog.pop())).concat();
-            return match all.is_empty() {
-                true => Err(Error::new(error::EMPTY_PAYLOAD, "Payload error. The body is empty.")),
-                false => Ok(ResponseBody::Whole(account.hold(all))),
-            };
+        has_ended
+    } else {
+        if is_withheld {
+            // Reading asks a client that has sent `Expect: 100-continue` for its body.
+            let chunk = producing.body.as_mut().expect("it is new").chunk().await;
+            producing.take_chunk(chunk).await;
         }
-    } else if is_withheld {
-        // Reading asks a client that has sent `Expect: 100-continue` for its body.
-        let chunk = producing.body.as_mut().expect("it is new").chunk().await;
-        producing.take_chunk(chunk).await;
+        producing.read_start(&mut backlog).await
+    };
+    let status = match producing.outcome.failure() {
+        _ if !has_ended || producing.outcome.has_stored() => 200,
+        Some(error) => error.status(),
+        None => return Err(Error::new(error::EMPTY_PAYLOAD, "Payload error. The body is empty.")),
+    };
+    if has_ended && len_bytes.is_some() && !backlog.is_compressed() {
+        let all = Vec::from_iter(std::iter::from_fn(|| backlog.pop())).concat();
+        return Ok((status, ResponseBody::Whole(account.hold(all))));
     }
     let outbox = Rc::new(Outbox {
         backlog: backlog.into(),
@@ -159,7 +166,7 @@ pub(crate) async fn produce(
         Some((reports, (outbox, account, kept)))
     };
     let state = (outbox, account, (task, stream_charge));
-    Ok(ResponseBody::Stream(Box::pin(stream::unfold(state, next))))
+    Ok((status, ResponseBody::Stream(Box::pin(stream::unfold(state, next)))))
 }
 
 impl Outbox {
@@ -192,14 +199,41 @@ impl Producing {
             pending_bytes: 0,
             recent: [None, None],
             unavailable: None,
+            outcome: Outcome::default(),
             service,
             caller,
             topic,
         }
     }
 
+    /// Reads a body of known length unless its client pauses. Returns whether it has ended.
+    async fn read_whole(&mut self, backlog: &mut Backlog) -> bool {
+        loop {
+            match self.next_reports(PAUSE_MAX).await {
+                Some(reports) if reports.is_empty() => return false,
+                Some(reports) => backlog.push(&reports),
+                None => return true,
+            }
+        }
+    }
+
+    /// Reads a stream until a record is stored, or its client may be waiting for the response.
+    /// Returns whether it has ended.
+    async fn read_start(&mut self, backlog: &mut Backlog) -> bool {
+        let mut first_report_at = None;
+        loop {
+            let Some(reports) = self.next_reports(STREAM_PAUSE_MAX).await else { return true };
+            backlog.push(&reports);
+            let now = self.service.reactor.now();
+            let is_late = now - *first_report_at.get_or_insert(now) >= FIRST_REPORT_DELAY_MAX;
+            if reports.is_empty() || self.outcome.has_stored() || is_late && self.body.is_some() {
+                return false;
+            }
+        }
+    }
+
     async fn fill(mut self: Box<Self>, outbox: Rc<Outbox>) {
-        while let Some(reports) = self.next_reports().await {
+        while let Some(reports) = self.next_reports(PAUSE_MAX).await {
             outbox.backlog.borrow_mut().push(&reports);
             outbox.changed.notify_all();
         }
@@ -215,9 +249,9 @@ impl Producing {
     }
 
     /// Reads and sends records until a report is ready. Returns all that are, none if the client
-    /// pauses, or `None` at the end.
-    async fn next_reports(&mut self) -> Option<Vec<u8>> {
-        let mut all = loop {
+    /// sends nothing for `pause`, or `None` at the end.
+    async fn next_reports(&mut self, pause: Duration) -> Option<Vec<u8>> {
+        let first = loop {
             let has_room = self.has_room();
             if has_room && self.send_next().await {
                 continue;
@@ -229,7 +263,7 @@ impl Producing {
             let service = &self.service;
             let report = async {
                 let Some((report, _)) = self.reports.front_mut() else {
-                    service.reactor.sleep(PAUSE_MAX).await;
+                    service.reactor.sleep(pause).await;
                     return None;
                 };
                 Some(report.await)
@@ -248,12 +282,11 @@ impl Producing {
             }
         };
         self.progress.note();
-        self.pop_report();
+        let mut all = self.pop_report(first);
         while let Some(report) =
             self.reports.front_mut().and_then(|(report, _)| report.now_or_never())
         {
-            all.extend(report);
-            self.pop_report();
+            all.extend(self.pop_report(report));
         }
         Some(all)
     }
@@ -266,8 +299,15 @@ impl Producing {
                 && self.unparsed.account().has_room(RECORD_OVERHEAD_BYTES)
     }
 
-    fn pop_report(&mut self) {
+    /// Removes the first report, which has yielded `result`, and returns its line.
+    fn pop_report(&mut self, result: Result<Vec<u8>>) -> Vec<u8> {
         self.pending_bytes -= self.reports.pop_front().expect("it was ready").1;
+        let result = result.map_err(|error| match error.code {
+            error::CONVERSION => Error { code: error::BAD_REQUEST, ..error },
+            _ => error,
+        });
+        self.outcome.note(&result);
+        result.unwrap_or_else(|error| (error.to_json() + "\r\n").into_bytes())
     }
 
     async fn take_chunk(&mut self, chunk: Result<Option<Bytes>>) {
@@ -300,7 +340,7 @@ impl Producing {
     fn end_with(&mut self, error: Error) {
         self.unread = self.body.take();
         self.splitter = Splitter::default();
-        self.reports.push_back((Box::pin(ready(failure(error))), 0));
+        self.reports.push_back((Box::pin(ready(Err(error))), 0));
     }
 
     /// Sends the next complete object, and returns whether there was one.
@@ -319,7 +359,7 @@ impl Producing {
                 let (report, len_bytes) = self
                     .send(object)
                     .await
-                    .unwrap_or_else(|error| (Box::pin(ready(failure(error))), 0));
+                    .unwrap_or_else(|error| (Box::pin(ready(Err(error))), 0));
                 self.unparsed.renew(self.splitter.unread_bytes());
                 self.pending_bytes += len_bytes;
                 self.reports.push_back((report, len_bytes));
@@ -354,7 +394,7 @@ impl Producing {
         let delivery = outgoing.send((&*service.host, &self.writer), &topic.name).await?;
         let report = async move {
             let (delivered, _charge) = (delivery.await, charge);
-            delivered.map_or_else(failure, |Acknowledged { partition, offset }| {
+            delivered.map(|Acknowledged { partition, offset }| {
                 _ = write!(report, "\"partition_id\":{partition},\"offset\":{offset}}}\r\n");
                 report
             })
@@ -418,13 +458,6 @@ impl Producing {
         }
         json
     }
-}
-
-fn failure(mut error: Error) -> Vec<u8> {
-    if error.code == error::CONVERSION {
-        error.code = error::BAD_REQUEST;
-    }
-    (error.to_json() + "\r\n").into_bytes()
 }
 
 impl Record {

@@ -201,7 +201,10 @@ async fn run(mailbox: Rc<Mailbox>, mut reader: Reader, held: impl Sized) {
         expires_at = reactor.now() + IDLE_MAX;
     };
     mailbox.settle(&mut reader, &mut unconfirmed, RECEIPT_WAIT).await;
-    Box::pin(reader.release()).await;
+    match deletion {
+        Some(_) => Box::pin(reader.release()).await,
+        None => Box::pin(reader.expire()).await,
+    }
     mailbox.has_ended.set(true);
     mailbox.waiting.take();
     drop(held);

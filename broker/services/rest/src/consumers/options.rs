@@ -16,6 +16,9 @@ pub(super) struct Options {
     pub(super) reset: OffsetReset,
     pub(super) isolation: Isolation,
     pub(super) commits_automatically: bool,
+    /// Whether a caller that gives up its partitions has processed the last poll, as Kafka's
+    /// consumer assumes. It may as well clean up after a crash, so it has to ask for that.
+    pub(super) commits_last_poll: bool,
     /// A poll waits for more than this many bytes.
     pub(super) min_bytes: usize,
     /// The longest that a poll waits.
@@ -23,8 +26,7 @@ pub(super) struct Options {
 }
 
 impl Options {
-    /// The defaults are those of Kafka's consumer. Libraries send other settings for other
-    /// proxies, so unknown ones are no error.
+    /// Libraries send other settings for other proxies, so unknown ones are no error.
     pub(super) fn parse(body: &[u8]) -> Result<Self> {
         let is_empty = json::without_mark(body).trim_ascii().is_empty();
         let all: BTreeMap<String, Value> =
@@ -84,7 +86,8 @@ impl Options {
             format: format?.unwrap_or(Format::Binary),
             reset: reset?.unwrap_or(OffsetReset::Latest),
             isolation: isolation?.unwrap_or_default(),
-            commits_automatically: commits?.unwrap_or(true),
+            commits_automatically: commits.clone()?.unwrap_or(true),
+            commits_last_poll: commits?.unwrap_or(false),
             min_bytes: number("fetch.min.bytes", -1)?.map_or(0, |bytes: i64| bytes.max(0) as usize),
             timeout: number("consumer.request.timeout.ms", 0)?
                 .map(|ms| Duration::from_millis(ms as u64)),

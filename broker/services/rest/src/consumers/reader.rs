@@ -214,17 +214,31 @@ impl Reader {
                 .iter()
                 .try_for_each(|partition| caller::check_partition(&info, *partition))?;
         }
-        self.commit_automatically(Cursor::delivered).await;
+        self.commit_automatically(self.last_commit()).await;
         let mut member = self.new_member(Subscription::Partitions(topics));
         self.adopt(member.join().await?.unwrap_or_default()).await?;
         self.member = Some(member);
         Ok(())
     }
 
-    /// Commits, leaves the group, and gives up all partitions.
+    /// Returns what is committed automatically when the caller gives up its partitions.
+    fn last_commit(&self) -> fn(&Cursor) -> i64 {
+        if self.options.commits_last_poll { Cursor::delivered } else { Cursor::processed }
+    }
+
+    /// Commits, leaves the group, and gives up all partitions, at the caller's request.
     pub(super) async fn release(&mut self) {
+        self.leave(self.last_commit()).await;
+    }
+
+    /// Like [`Self::release`] without a request, so nothing shows that the last poll was read.
+    pub(super) async fn expire(&mut self) {
+        self.leave(Cursor::processed).await;
+    }
+
+    async fn leave(&mut self, offset: fn(&Cursor) -> i64) {
         let reactor = self.service.reactor.clone();
-        _ = reactor.timeout(CLOSE_TIMEOUT, self.commit_automatically(Cursor::delivered)).await;
+        _ = reactor.timeout(CLOSE_TIMEOUT, self.commit_automatically(offset)).await;
         if let Some(member) = self.member.take() {
             _ = reactor.timeout(CLOSE_TIMEOUT, member.leave()).await;
         }

@@ -32,7 +32,7 @@ pub(super) fn run(partitions: i32, test: impl AsyncFnOnce(&Client, String) + 'st
         let library = client.library().await;
         Admin::new(&library).create_topic(&NewTopic::new(TOPIC, partitions)).await.unwrap();
         let test = Box::pin(test(&library, host));
-        client.reactor().timeout(SECOND * 250, test).await.expect("in time");
+        client.reactor().timeout(SECOND * 400, test).await.expect("in time");
     });
 }
 

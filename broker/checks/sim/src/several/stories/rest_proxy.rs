@@ -2,7 +2,7 @@
 //! topics and leaders that change.
 
 use ringlane_client::route::{Target, call_once};
-use ringlane_client::{Admin, NewTopic, Producer, ProducerConfig, ProducerRecord};
+use ringlane_client::{Admin, Client, NewTopic, Producer, ProducerConfig, ProducerRecord};
 use ringlane_reactor::sim::Options;
 use ringlane_wire::messages::DescribeTopicPartitionsRequest;
 use serde_json::{Value, json};
@@ -28,6 +28,45 @@ fn a_response_counts_once_it_has_arrived_however_long_that_takes() {
         assert_eq!(committed(client).await, [(0, 0)]);
         assert_eq!(read(150).await.expect("the whole response").1[0]["offset"], 0);
         assert_eq!(poll(&caller, 1).await, []);
+        assert_eq!(committed(client).await, [(0, 1)]);
+    });
+}
+
+/// Returns an instance that has polled twice, for one record each time.
+async fn after_two_polls(client: &Client, host: &str, commits: Value) -> Browser {
+    let mut caller =
+        Browser::new(client.reactor(), format!("http://{host}:8082/consumers/{GROUP}"));
+    let options =
+        json!({ "name": "one", "auto.offset.reset": "earliest", "auto.commit.enable": commits });
+    assert_eq!(caller.call("POST", "", &options).await.0, 200);
+    caller.base += "/instances/one";
+    caller.call("POST", "/subscription", &json!({ "topics": [TOPIC] })).await;
+    for offset in 0..2 {
+        fill(client, 0, 1, 1).await;
+        assert_eq!(poll(&caller, 1).await, [(0, offset)]);
+    }
+    caller
+}
+
+#[test]
+fn an_instance_that_is_given_up_commits_its_last_poll_only_if_it_was_told_to() {
+    for (commits, path, offset) in
+        [(Value::Null, "", 1), (Value::Null, "/subscription", 1), (json!("true"), "", 2)]
+    {
+        run(1, async move |client, host| {
+            let caller = after_two_polls(client, &host, commits).await;
+            assert_eq!(caller.call("DELETE", path, &Value::Null).await.0, 204);
+            assert_eq!(committed(client).await, [(0, offset)]);
+        });
+    }
+}
+
+#[test]
+fn an_instance_whose_caller_is_gone_does_not_commit_its_last_poll() {
+    run(1, async |client, host| {
+        let caller = after_two_polls(client, &host, json!("true")).await;
+        client.reactor().sleep(SECOND * 310).await;
+        assert_eq!(caller.get("/subscription").await.0, 404);
         assert_eq!(committed(client).await, [(0, 1)]);
     });
 }

@@ -7,7 +7,7 @@ use rdkafka::ClientConfig;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 
 use crate::support::broker::{Broker, wait_until};
-use crate::support::command::{command, end, json, run, run_with};
+use crate::support::command::{json, run, run_with};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -45,8 +45,9 @@ fn with_transactions() -> Broker {
 fn the_last_records_are_counted_without_markers_and_aborted_ones() {
     let broker = with_transactions();
     let consume = |options: &str| run(&broker, &words(&format!("consume t -f %v {options}")));
-    assert_eq!(consume("--from -1 -e"), "y");
-    assert_eq!(consume("--from -3 -e"), "xxy");
+    assert_eq!(consume("--from -1 -e --isolation-level read_uncommitted"), "y");
+    assert_eq!(consume("--from -3 -e --isolation-level read_uncommitted"), "xxy");
+    assert_eq!(consume("-e"), "0123");
     assert_eq!(consume("--from -0 -e"), "");
     assert_eq!(consume("--from -1 -e --isolation-level read_committed"), "3");
     assert_eq!(consume("--from -3 -e --isolation-level read_committed"), "123");
@@ -54,13 +55,13 @@ fn the_last_records_are_counted_without_markers_and_aborted_ones() {
     assert_eq!(consume("--from -3 --to -1 --isolation-level read_committed"), "12");
 
     run(&broker, &words("group reset g --topic t --to -2"));
-    assert_eq!(consume("--group g -e"), "xy");
+    assert_eq!(consume("--group g -e --isolation-level read_uncommitted"), "xy");
     run(&broker, &words("group reset g --to -2 --isolation-level read_committed"));
     assert_eq!(consume("--group g -e --isolation-level read_committed"), "23");
     run(&broker, &words("topic delete-records t --before -2 --isolation-level read_committed"));
     assert_eq!(consume("-e --isolation-level read_committed"), "23");
     run(&broker, &words("topic delete-records t --before -2"));
-    assert_eq!(consume("-e"), "xy");
+    assert_eq!(consume("-e --isolation-level read_uncommitted"), "xy");
 }
 
 #[test]
@@ -96,8 +97,4 @@ fn the_copy_in_the_help_has_only_committed_records() {
     shell.args(["-c", &pipe, env!("CARGO_BIN_EXE_ringlane")]);
     assert!(shell.env("RINGLANE_BOOTSTRAP", &broker.address).status().expect("sh").success());
     assert_eq!(run(&broker, &words("consume copy -e -f %v")).len(), 4);
-
-    let stderr = |line: &str| end(command(&broker, &words(line)), b"").stderr;
-    assert!(stderr("consume t -e --json").contains("has aborted transactions"));
-    assert!(!stderr("consume t -e --json --isolation-level read_uncommitted").contains("aborted"));
 }

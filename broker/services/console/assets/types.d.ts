@@ -257,6 +257,7 @@ interface RecordPage {
   searched: Int;
   remaining: Int;
   offline_partitions: number;
+  held_partitions: number;
   topic_id: string;
 }
 

@@ -43,6 +43,7 @@ const EXPORT_PAGE_ROWS: usize = 250;
 const SEARCH_BYTES_MAX: usize = 32 << 20;
 const TAIL_BYTES_MAX: usize = 4 << 20;
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(2);
+const TRANSACTIONS_WAIT: Duration = Duration::from_secs(3);
 
 type Bounds = BTreeMap<i32, Range<i64>>;
 
@@ -78,7 +79,8 @@ pub(crate) struct Search {
     is_regex: bool,
     /// A [`Condition`]. A record must match both it and the filter.
     field: String,
-    is_committed: bool,
+    /// The default for an export, whose file does not mark aborted and open records.
+    is_committed: Option<bool>,
     /// Asks for more rows, and more of each.
     is_export: bool,
     /// The `cursor` of the previous page.
@@ -131,12 +133,13 @@ pub(crate) async fn search(
     let (reactor, isolation) = (client.reactor(), search.isolation());
     let selection = search.selection(client).await?;
     let partitions = search.partition.map_or_else(|| led_partitions(topic), |one| vec![one]);
+    let held_partitions = search.await_transactions(client, &topic.name, &partitions).await?;
     let bounds = bounds(client, &topic.name, &partitions, isolation).await?;
     let mut page = Page::new(search.ranges(client, &topic.name, &bounds).await?, &bounds);
     if search.partition.is_none() {
         page.offline_partitions = topic.partitions.len() - partitions.len();
     }
-    page.topic_id = topic.id.to_string();
+    (page.held_partitions, page.topic_id) = (held_partitions, topic.id.to_string());
     page.keep_bounds_of(search.after.as_ref());
     let bytes_max = if search.after.is_some() { TAIL_BYTES_MAX } else { SEARCH_BYTES_MAX };
     let share_bytes = bytes_max / page.cursor.0.len().max(1);
@@ -154,7 +157,7 @@ pub(crate) async fn search(
         visited += 1;
     }
     page.finish(visited);
-    if !search.is_committed && !search.is_export {
+    if isolation == Isolation::ReadUncommitted && !search.is_export {
         mark(client, &topic.name, &mut page.rows).await;
     }
     Ok(page)
@@ -190,7 +193,26 @@ async fn mark(client: &Client, topic: &str, rows: &mut [Row]) {
 
 impl Search {
     fn isolation(&self) -> Isolation {
-        if self.is_committed { Isolation::ReadCommitted } else { Isolation::ReadUncommitted }
+        let is_committed = self.is_committed.unwrap_or(self.is_export);
+        if is_committed { Isolation::ReadCommitted } else { Isolation::ReadUncommitted }
+    }
+
+    /// An export ends at the last stable offsets of its first page, so that page waits for the open
+    /// transactions. Returns in how many partitions one still holds records back.
+    async fn await_transactions(
+        &self,
+        client: &Client,
+        topic: &str,
+        partitions: &[i32],
+    ) -> Result<usize, Error> {
+        if !self.is_export || self.cursor.is_some() || self.isolation() != Isolation::ReadCommitted
+        {
+            return Ok(0);
+        }
+        let latest = (Isolation::ReadUncommitted, Position::Latest);
+        let ends = offsets(client, topic, partitions, latest).await?;
+        let ends = partitions.iter().copied().zip(ends).collect();
+        Ok(client.await_transactions(topic, ends, TRANSACTIONS_WAIT).await?.len())
     }
 
     async fn selection(&self, client: &Client) -> Result<Selection, ApiError> {

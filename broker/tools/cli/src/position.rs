@@ -18,7 +18,7 @@ pub enum IsolationLevel {
     /// All records, including those of open and aborted transactions.
     #[value(alias = "read-uncommitted")]
     ReadUncommitted,
-    /// Skip aborted transactions. A partition ends where its first open transaction begins.
+    /// Skip aborted transactions. An open one holds back the later records of its partition.
     #[value(alias = "read-committed")]
     ReadCommitted,
 }

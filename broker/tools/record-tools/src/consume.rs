@@ -15,10 +15,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use ringlane_batch::{EndMarker, batches};
 use ringlane_cli::connect::Connect;
 use ringlane_cli::failure::Failure;
-use ringlane_cli::output::tell;
 use ringlane_cli::position::{self, IsolationLevel, Place};
 use ringlane_cli::progress::Progress;
 use ringlane_cli::registry::RegistryUrl;
@@ -52,7 +50,7 @@ Examples:
   ringlane consume orders --partition 3 --from 1200           from offset 1200 of partition 3
   ringlane consume --regex 'orders-.*' --format '%t %v\\n'     several topics
   ringlane consume orders --group billing                     resume from the group's offsets
-  ringlane consume orders --isolation-level read_committed    no open or aborted transactions
+  ringlane consume orders --isolation-level read_uncommitted  also open and aborted transactions
   ringlane consume orders --decode                            Avro and Protobuf as JSON
   ringlane consume tree --until-end --output copy/            each record's value becomes a file")]
 pub struct Consume {
@@ -91,10 +89,9 @@ pub struct Consume {
     /// Read as a member of this group: share the partitions with its other members, and commit what was read.
     #[arg(long, short)]
     group: Option<String>,
-    /// Whether to read records of open and aborted transactions. The default is `read_uncommitted`.
-    /// Use `read_committed` to copy a topic.
-    #[arg(long, value_name = "LEVEL", ignore_case = true)]
-    isolation_level: Option<IsolationLevel>,
+    /// Whether to read records of open and aborted transactions.
+    #[arg(long, value_name = "LEVEL", default_value = "read_committed", ignore_case = true)]
+    isolation_level: IsolationLevel,
     /// Exit after this many records.
     #[arg(long, short = 'n', value_name = "COUNT")]
     max_messages: Option<u64>,
@@ -151,7 +148,7 @@ impl Consume {
     }
 
     fn isolation(&self) -> Isolation {
-        self.isolation_level.map(Isolation::from).unwrap_or_default()
+        self.isolation_level.into()
     }
 }
 
@@ -182,8 +179,6 @@ async fn consume(client: Client, mut args: Consume) -> Result<(), Failure> {
     let mut source = Source::open(&client, &topics, &args).await?;
     let mut hints_at_decode = is_hidden && args.decode.is_none() && !args.quiet;
     let mut outcome = Ok(());
-    // `produce --json` would turn aborted records into ones that every consumer reads.
-    let mut warns_of_aborts = args.json && args.isolation_level.is_none() && !args.quiet;
     while outcome.is_ok() && args.max_messages.is_none_or(|max| progress.records() < max) {
         let next = match race(source.next(), race(reactor.terminated(), output.abandoned())).await {
             Either::First(next) => next,
@@ -192,7 +187,6 @@ async fn consume(client: Client, mut args: Consume) -> Result<(), Failure> {
         };
         match next {
             Ok(Some(fetched)) => {
-                warns_of_aborts = warns_of_aborts && !warn_of_abort(&fetched);
                 let to = (&mut output, decoder.as_mut());
                 outcome = use_piece(&args, &fetched, &progress, &mut source, to).await;
                 hints_at_decode = hints_at_decode && !decode::hint_at_option(&fetched);
@@ -215,21 +209,6 @@ async fn consume(client: Client, mut args: Consume) -> Result<(), Failure> {
         progress.end("consumed", &format!("from {}", topics.join(", ")));
     }
     Ok(())
-}
-
-/// Warns if a transaction is aborted in `fetched`, and returns whether it did.
-fn warn_of_abort(fetched: &Fetched) -> bool {
-    let mut markers =
-        batches(fetched.batches()).flatten().filter_map(|batch| EndMarker::decode(&batch).ok());
-    let has_abort = markers.any(|marker| !marker.committed);
-    if has_abort {
-        tell(format!(
-            "ringlane: {} has aborted transactions, whose records are printed like any other; \
-             --isolation-level read_committed skips them",
-            fetched.topic
-        ));
-    }
-    has_abort
 }
 
 /// What stands behind the reason of an early end.

@@ -47,7 +47,7 @@ const SIGNAL_GRACE: Duration = Duration::from_secs(1);
   ringlane produce logs --compression zstd < access.log
   ringlane produce files --file report.pdf picture.png --key-is-path
   ringlane produce notes --text < notes.txt                  lines from Windows or a spreadsheet
-  ringlane consume orders -e --isolation-level read_committed --json | ringlane produce copy --json
+  ringlane consume orders --until-end --json | ringlane produce copy --json
   ringlane produce tree --file src/ --key-is-path            every file below src/
   ringlane produce orders --schema orders-value < orders.jsonl   JSON becomes Avro or Protobuf
   ringlane produce orders --header source=import --acks 1 < orders.txt")]

@@ -4,7 +4,7 @@ import { ApiError, get, post } from "../api.js";
 import { FORMATS, defect } from "../export.js";
 import { bytes, count, plural } from "../format.js";
 import { h, update } from "../ui/dom.js";
-import { field, form, input, select, showDetails } from "../ui/forms.js";
+import { checkbox, field, form, input, select, showDetails } from "../ui/forms.js";
 import { saveFile } from "../ui/payload.js";
 import { button, notice } from "../ui/widgets.js";
 import { sleep } from "../view.js";
@@ -35,6 +35,7 @@ class Export {
   searched = 0n;
   defects = 0;
   offlinePartitions = 0;
+  heldPartitions = 0;
   isStopped = false;
 
   /**
@@ -61,6 +62,7 @@ class Export {
       const page = await retry(() => post("search", { topic: this.topic }, body));
       this.searched += BigInt(page.searched);
       this.offlinePartitions = Math.max(this.offlinePartitions, page.offline_partitions);
+      this.heldPartitions += page.held_partitions;
       for (const row of page.rows) {
         if (this.#cut()) return this.#cut();
         this.#add(row.is_truncated ? await this.#whole(row) : row);
@@ -95,10 +97,19 @@ class Export {
    * @param {string | undefined} cut
    */
   save(cut) {
-    const { topic, format, lines, defects, offlinePartitions: offline } = this;
+    const {
+      topic,
+      format,
+      lines,
+      defects,
+      offlinePartitions: offline,
+      heldPartitions: held,
+    } = this;
     const gaps = [
       cut && `The export was cut, because ${cut}.`,
       offline > 0 && `Left out: ${plural(offline, "partition")} without a leader.`,
+      held > 0 &&
+        `Left out: the records from an open transaction on, in ${plural(held, "partition")}.`,
       defects > 0 && `Incomplete, and marked with an error: ${plural(defects, "record")}.`,
     ].filter(Boolean);
     const name = `${topic}${gaps.length > 0 ? "-partial" : ""}.${format.extension}`;
@@ -130,9 +141,11 @@ export function showExport(topic, request) {
       `Records, at most ${count(RECORDS_MAX)}`,
       input("limit", { type: "number", min: 1, max: RECORDS_MAX, value: 10_000, required: true }),
     ),
+    checkbox("Include aborted and open transactions", "uncommitted"),
     status,
   ];
-  const content = form(fields, [stop, h("button.primary", "Export")], async ({ format, limit }) => {
+  const content = form(fields, [stop, h("button.primary", "Export")], async (values) => {
+    const { format, limit, uncommitted } = values;
     const job = (running = new Export(topic, FORMATS[format], Number(limit)));
     const showProgress = () => {
       const [found, searched] = [
@@ -143,7 +156,8 @@ export function showExport(topic, request) {
     };
     stop.hidden = false;
     showProgress();
-    const cut = await job.run(request, showProgress).catch((error) => {
+    const search = { ...request, is_committed: !uncommitted };
+    const cut = await job.run(search, showProgress).catch((error) => {
       if (job.lines.length > 0) return `of an error: ${error.message.replace(/\.$/, "")}`;
       update(status);
       stop.hidden = true;

@@ -51,6 +51,8 @@ pub(crate) struct Page {
     /// The number of offsets in the cursor.
     remaining: i64,
     pub(super) offline_partitions: usize,
+    /// In how many partitions an open transaction keeps records out of an export.
+    pub(super) held_partitions: usize,
     pub(super) topic_id: String,
 }
 

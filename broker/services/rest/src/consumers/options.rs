@@ -85,7 +85,7 @@ impl Options {
             name: text("id").or_else(|| text("name")),
             format: format?.unwrap_or(Format::Binary),
             reset: reset?.unwrap_or(OffsetReset::Latest),
-            isolation: isolation?.unwrap_or_default(),
+            isolation: isolation?.unwrap_or(Isolation::ReadCommitted),
             commits_automatically: commits.clone()?.unwrap_or(true),
             commits_last_poll: commits?.unwrap_or(false),
             min_bytes: number("fetch.min.bytes", -1)?.map_or(0, |bytes: i64| bytes.max(0) as usize),

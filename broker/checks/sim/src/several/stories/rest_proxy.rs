@@ -72,6 +72,22 @@ fn an_instance_whose_caller_is_gone_does_not_commit_its_last_poll() {
 }
 
 #[test]
+fn an_instance_skips_aborted_records() {
+    run(1, async |client, host| {
+        let config = ProducerConfig { transactional_id: Some("shop".into()), ..Default::default() };
+        let producer = Producer::new(client, config);
+        producer.init_transactions().await.unwrap();
+        producer.begin_transaction().unwrap();
+        producer.send(TOPIC, None, &ProducerRecord::default()).await.unwrap().await.unwrap();
+        producer.abort_transaction().await.unwrap();
+        let caller = subscribe(client, &host, "earliest").await;
+        assert_eq!(poll(&caller, 2).await, []);
+        fill(client, 0, 1, 1).await;
+        assert_eq!(poll(&caller, 2).await, [(0, 2)]);
+    });
+}
+
+#[test]
 fn an_instance_reads_topics_that_appear_from_their_start() {
     run(1, async |client, host| {
         let leader = subscribe(client, &host, "latest").await;

@@ -116,6 +116,18 @@ fn aborted_and_open_records_are_marked_and_sent_only_after_a_confirmation() {
             console.call("POST", "search?topic=parked", &json!({ "from": "oldest" })).await;
         let marks = page["rows"].as_array().unwrap().iter().map(|row| row["uncommitted"].clone());
         assert_eq!(Value::from_iter(marks), json!([null, "aborted", null, "aborted", "open"]));
+        let export = async |is_committed: Value| {
+            let search =
+                json!({ "from": "oldest", "is_export": true, "is_committed": is_committed });
+            let (_, page) = console.call("POST", "search?topic=parked", &search).await;
+            let rows = page["rows"].as_array().unwrap().iter();
+            json!([
+                Value::from_iter(rows.map(|row| row["offset"].clone())),
+                page["held_partitions"]
+            ])
+        };
+        assert_eq!(export(Value::Null).await, json!([[offsets[0], offsets[2]], 1]));
+        assert_eq!(export(false.into()).await, json!([offsets, 0]));
         let to = |is_confirmed| json!({ "topic": "jobs", "is_confirmed": is_confirmed });
         assert_starts(
             &resend(console, offsets[1], to(false)).await,

@@ -44,7 +44,7 @@ fn a_key_and_tombstones_come_from_options() {
 }
 
 #[test]
-fn a_tombstone_follows_the_partitioner_of_its_topic_and_a_value_gets_a_warning() {
+fn a_key_follows_the_partitioner_of_its_topic_and_another_choice_gets_a_warning() {
     let broker = Broker::start(&[]);
     run(&broker, &["topic", "create", "t", "--partitions", "12"]);
     let produce = |options: &[&str], input: &str| {
@@ -63,12 +63,15 @@ fn a_tombstone_follows_the_partitioner_of_its_topic_and_a_value_gets_a_warning()
     assert_eq!(places.join(" "), "2order-7 421 421 5foobar 5foobar 6abc 6abc");
     let said = produce(&["--key", "abc", "--tombstone", "--partition", "0"], "");
     assert!(said.contains("partition 0, but the key has records in partition 6"), "{said}");
-    let said = produce(&["--key", "abc"], "new");
+    let said = produce(&["--key", "abc", "--partitioner", "murmur2"], "new");
     assert!(said.contains("goes to partition 3") && said.contains("--partitioner crc32"), "{said}");
-    // A tombstone among values goes where they go.
-    produce(&["--json"], "{\"key\":\"21\",\"value\":\"v\"}\n{\"key\":\"21\",\"value\":null}\n");
+    // Values follow the topic too, also without the sample that a warning needs.
+    produce(
+        &["--json", "--quiet"],
+        "{\"key\":\"21\",\"value\":\"v\"}\n{\"key\":\"21\",\"value\":null}\n",
+    );
     let lines = run(&broker, &["consume", "t", "--until-end", "--format", "%p %k\\n"]);
-    assert_eq!(lines.lines().filter(|line| *line == "0 21").count(), 2, "{lines}");
+    assert_eq!(lines.lines().filter(|line| *line == "4 21").count(), 4, "{lines}");
 }
 
 #[test]

@@ -1,11 +1,13 @@
 """The requests that Confluent's manual describes, our own reads, and bad input, on one broker."""
 import base64
+import collections
 import concurrent.futures
 import contextlib
 import http.client
 import json
 import random
 import subprocess
+import zlib
 
 from harness import check, wait_until
 from proxy import V2, media, same
@@ -49,6 +51,15 @@ def version_2(proxy):
     stored = subprocess.run([*kcat, "-Ceq", "-f", r"%k %p\n"], check=True, capture_output=True, text=True, timeout=60)
     same("keys choose the partitions of Java's partitioner",
          set(stored.stdout.splitlines()), {f"{key} {row['partition']}" for key, row in zip(keys, offsets, strict=True)})
+    proxy.create("hashed", 7)
+    kcat[-1] = "hashed"
+    subprocess.run([*kcat, "-P", "-K:"], check=True, text=True, timeout=60, input="".join(f"{key}:v\n" for key in keys[:10]))
+    proxy.produce("hashed", [{"key": key, "value": "v"} for key in keys], "string")
+    proxy.reports("hashed", *({"key": {"type": "STRING", "data": key}} for key in keys))
+    proxy.call(f"/webhooks/hashed?key={keys[0]}", body={})
+    stored = subprocess.run([*kcat, "-Ceq", "-f", r"%k %p\n"], check=True, capture_output=True, text=True, timeout=60)
+    same("or those of the topic's other producers", collections.Counter(stored.stdout.splitlines()),
+         {f"{key} {zlib.crc32(key.encode()) % 7}": 2 + (number < 10) + (number == 0) for number, key in enumerate(keys)})
     same("the path names a partition", proxy.produce("keyed/partitions/5", [{"value": 1}])[1]["offsets"][0]["partition"], 5)
 
     spread = proxy.produce("keyed", [{"value": "x" * 8000}] * 16, "string")[1]["offsets"]

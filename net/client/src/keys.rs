@@ -109,11 +109,22 @@ impl KeySample {
         self.partitioner
     }
 
+    /// Returns whether it has no key.
+    pub fn is_empty(&self) -> bool {
+        self.keys.is_empty()
+    }
+
     /// Returns the partition in which `key` was seen, or else the one that its producers choose.
     pub fn partition(&self, key: &[u8]) -> i32 {
-        let partitioner = self.partitioner.unwrap_or(Partitioner::Murmur2);
-        let hashed = partitioner.partition(key, self.partition_count);
-        let seen = self.keys.get(key).filter(|seen| !seen.contains(&hashed));
+        self.partition_among(key, self.partition_count)
+    }
+
+    /// Like [`Self::partition`], if the topic has `count` partitions by now. With another count
+    /// than the sample's, its producers have moved their keys.
+    pub fn partition_among(&self, key: &[u8], count: usize) -> i32 {
+        let hashed = self.partitioner.unwrap_or(Partitioner::Murmur2).partition(key, count);
+        let seen = self.keys.get(key).filter(|_| count == self.partition_count);
+        let seen = seen.filter(|seen| !seen.contains(&hashed));
         seen.and_then(BTreeSet::first).copied().unwrap_or(hashed)
     }
 

@@ -21,6 +21,7 @@ mod login;
 mod media;
 mod metadata;
 mod parameters;
+mod partitioners;
 mod produce;
 mod read;
 mod render;

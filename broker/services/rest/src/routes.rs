@@ -78,6 +78,7 @@ impl Proxy {
                 own_service.reactor.sleep(SWEEP_INTERVAL).await;
                 own_service.callers.drop_idle(own_service.reactor.now());
                 own_service.writers.drop_idle(own_service.reactor.now());
+                own_service.partitioners.drop_idle(own_service.reactor.now());
                 own_instances.sweep();
                 own_service.deliveries.forget_revoked(&*own_service.host);
             }

@@ -13,6 +13,7 @@ use crate::caller::{self, Caller, Callers};
 use crate::deliveries::DeliveryCounts;
 use crate::error::{self, Error, Result};
 use crate::host::{Config, Host, Identity};
+use crate::partitioners::Partitioners;
 use crate::schemas::Schemas;
 use crate::waiting::Lines;
 use crate::writer::{SHARED_ADDRESS, Writer, Writers};
@@ -30,6 +31,7 @@ pub(crate) struct Service {
     pub(crate) config: Config,
     pub(crate) callers: Callers,
     pub(crate) writers: Writers,
+    pub(crate) partitioners: Partitioners,
     pub(crate) schemas: Schemas,
     pub(crate) budgets: Budgets,
     pub(crate) lines: Lines,
@@ -53,6 +55,7 @@ impl Service {
             reactor: reactor.clone(),
             callers: Callers::default(),
             writers: Writers::default(),
+            partitioners: Partitioners::default(),
             schemas: Schemas::new(reactor, host.clone(), config.registry.clone()),
             budgets: config.budgets.clone().unwrap_or_else(own),
             lines: Lines::new(reactor),

@@ -89,8 +89,8 @@ pub struct Produce {
     /// The partition to write to [default: chosen by the key].
     #[arg(long, short)]
     partition: Option<i32>,
-    /// How a key chooses its partition [default: murmur2; with --tombstone, as the keys of the
-    /// topic's recent records].
+    /// How a key chooses its partition [default: as the keys of the topic's recent records, or
+    /// murmur2 if you can read none].
     #[arg(long, value_name = "HASH", conflicts_with_all = ["partition", "keep_partition"])]
     partitioner: Option<PartitionerArg>,
     /// With --json, write each record to the partition in its `partition` field.

@@ -18,12 +18,13 @@ use ringlane_schemas::framing::{self, SchemaId};
 use ringlane_wire::ErrorCode;
 use serde_json::value::RawValue;
 
-use crate::caller;
+use crate::caller::{self, Caller};
 use crate::error::{self, Error, Result};
 use crate::host::Host;
 use crate::json;
 use crate::media::Format;
 use crate::schemas::Registered;
+use crate::service::Service;
 use crate::writer::Writer;
 
 /// So many records of one request may wait for their acknowledgement, with so many bytes. More
@@ -142,11 +143,21 @@ impl Outgoing {
     }
 
     /// Chooses its partition, or checks the one that it names.
-    async fn place(&mut self, writer: &Writer, topic: &TopicInfo) -> Result<()> {
+    async fn place(
+        &mut self,
+        (service, caller): (&Service, &Caller),
+        writer: &Writer,
+        topic: &TopicInfo,
+    ) -> Result<()> {
         if let Some(partition) = self.partition {
             return check_partition(writer, topic, partition).await;
         }
         let (producer, key) = (writer.producer(), self.key.as_deref());
+        if let (Some(key), count @ 2..) = (key, topic.partitions.len()) {
+            let partitioner = service.partitioners.of(caller, topic, service.reactor.now()).await;
+            self.partition = Some(partitioner.partition(key, count));
+            return Ok(());
+        }
         self.partition = Some(producer.choose_partition(&topic.name, key, self.len_bytes()).await?);
         Ok(())
     }

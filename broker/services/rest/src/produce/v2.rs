@@ -82,12 +82,13 @@ pub(crate) async fn produce(
     if let Some(partition) = partition {
         super::check_partition(&writer, &info, partition).await?;
     }
-    let response = send_all((service, &writer), &info, records, body.progress()).await;
+    let response = send_all((service, caller), &writer, &info, records, body.progress()).await;
     Ok(response.finish([&keys, &values]))
 }
 
 async fn send_all(
-    (service, writer): (&Service, &Rc<Writer>),
+    (service, caller): (&Service, &Caller),
+    writer: &Rc<Writer>,
     topic: &TopicInfo,
     records: Vec<Outgoing>,
     progress: Progress,
@@ -103,7 +104,7 @@ async fn send_all(
         if has_room && let Some(mut record) = records.next() {
             let sending = async {
                 service.check_grace()?;
-                record.place(writer, topic).await?;
+                record.place((service, caller), writer, topic).await?;
                 if unavailable.contains(&record.partition) {
                     let problem = "The record was not sent, because its partition is unavailable.";
                     return Err(Error::new(error::RETRIABLE, problem));

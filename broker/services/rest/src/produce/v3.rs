@@ -390,7 +390,7 @@ impl Producing {
         let mut charge = self.unparsed.account().force(len_bytes + RECORD_OVERHEAD_BYTES);
         charge.settle();
         let mut report = self.report_head(&outgoing, &encodings);
-        outgoing.place(&self.writer, &topic).await?;
+        outgoing.place((&service, &self.caller), &self.writer, &topic).await?;
         let delivery = outgoing.send((&*service.host, &self.writer), &topic.name).await?;
         let report = async move {
             let (delivered, _charge) = (delivery.await, charge);

@@ -120,7 +120,7 @@ async fn send(
     loop {
         let writer = service.writer(&caller.identity, topic, None);
         let info = super::topic_for(&writer, topic).await?;
-        record.place(&writer, &info).await?;
+        record.place((service, caller), &writer, &info).await?;
         let result =
             async { record.send((&*service.host, &writer), &info.name).await?.await }.await;
         let is_rejected = result.as_ref().is_err_and(|why| why.code == error::KAFKA_BAD_REQUEST);

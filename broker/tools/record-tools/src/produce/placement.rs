@@ -24,9 +24,8 @@ pub(super) struct Placement {
     client: Client,
     topic: String,
     chosen: Option<Partitioner>,
-    /// Whether all records are tombstones. One among values must go where its value has gone.
+    /// Whether all records are tombstones.
     only_deletes: bool,
-    /// Whether to read the topic for nothing but a warning.
     warns: bool,
     /// Taken before the first record with a key.
     sample: OnceCell<KeySample>,
@@ -50,8 +49,8 @@ impl Placement {
         Self { client, topic, chosen, only_deletes, warns, sample, has_warned }
     }
 
-    /// Returns the partition of `record`, or `None` to leave that to the producer. A tombstone is
-    /// of use only beside its key's records, so by default it follows them.
+    /// Returns the partition of `record`, or `None` to leave that to the producer. A record
+    /// follows or replaces those of its key only in their partition, so by default it goes there.
     pub(super) async fn partition(
         &self,
         record: &ProducerRecord<'_>,
@@ -63,14 +62,14 @@ impl Placement {
             return Ok(given);
         }
         let topic = self.client.topic(&self.topic).await?;
-        if self.sample.get().is_none() && (self.warns || self.only_deletes) {
+        if self.sample.get().is_none() && (self.warns || self.chosen.is_none()) {
             _ = self.sample.set(KeySample::take(&self.client, &topic).await);
         }
-        let hashed = |partitioner: Partitioner| partitioner.partition(key, topic.partitions.len());
+        let count = topic.partitions.len();
         let partition = match (given, self.chosen, self.sample.get()) {
             (Some(given), ..) => given,
-            (_, None, Some(sample)) if self.only_deletes => sample.partition(key),
-            (_, chosen, _) => hashed(chosen.unwrap_or(Partitioner::Murmur2)),
+            (_, None, Some(sample)) => sample.partition_among(key, count),
+            (_, chosen, _) => chosen.unwrap_or(Partitioner::Murmur2).partition(key, count),
         };
         if self.warns && !self.has_warned.get() {
             self.warn(key, partition);
@@ -82,9 +81,7 @@ impl Placement {
         let Some(sample) = self.sample.get() else { return };
         let Some(doubt) = sample.doubt(key, partition) else { return };
         let remedy = match sample.partitioner() {
-            Some(fitting)
-                if fitting != self.chosen.unwrap_or(Partitioner::Murmur2) && !self.only_deletes =>
-            {
+            Some(fitting) if self.chosen.is_some_and(|chosen| chosen != fitting) => {
                 format!("use --partitioner {}", fitting.name())
             }
             _ => "see --partition and --partitioner".to_owned(),

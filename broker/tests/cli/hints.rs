@@ -87,18 +87,20 @@ fn produce_says_that_it_creates_a_topic() {
 }
 
 #[test]
-fn a_time_that_is_taken_for_an_offset_is_pointed_out() {
+fn a_time_that_would_be_misread_is_refused() {
     let broker = shop(&[]);
-    for (code, line) in [
-        (0, "consume orders -e --from 1798725600000"),
-        (0, "consume orders -e --from 1798725600 --group new"),
-        (0, "consume orders --to 1798725600000"),
-        (0, "group reset billing --to 1798725600000 --dry-run"),
-        (1, "topic delete-records orders --before 1798725600000"),
+    for line in [
+        "consume orders -e --from 1798725600000 --quiet",
+        "consume orders -e --from 1798725600 --group new",
+        "consume orders --to 1798725600000",
+        "consume orders -e --from @1798725600",
+        "group reset billing --to 1798725600000",
+        "group reset billing --to @1798725600",
+        "topic delete-records orders --before 1798725600000",
+        "topic delete-records orders --before @1798725600000000",
     ] {
-        let said = said(&broker, code, line);
-        let advice = "for the time 2026-12-31T14:00:00Z, write @1798725600000";
-        assert!(said.contains("is taken as an offset") && said.contains(advice), "{line}: {said}");
+        let said = said(&broker, 2, line);
+        assert!(said.contains("2026-12-31T14:00:00Z, write @1798725600000"), "{line}: {said}");
     }
     assert!(!said(&broker, 0, "consume orders -e --from 1").contains("offset"));
 }

@@ -192,6 +192,7 @@ def reads(proxy):
     page = proxy.read("log", "offset=1&count=2&format=json")[1]
     same("a read begins at an offset", (data(page), page["next_offset"], page["end_offset"]), ([2, 3], 3, 5))
     same("or at a time", data(proxy.read("log", "timestamp=2020-01-04T00:00:00Z&format=json")[1]), [4, 5])
+    same("a time in seconds is refused", proxy.read("log", "timestamp=1578096000")[0], 400)
     same("an offset beyond the log is refused", proxy.read("log", "offset=6")[0], 416)
     proxy.create("decoded")
     schema_id = proxy.produce("decoded", [{"value": {"label": "tea"}}], "avro", value_schema=SCHEMAS["avro"])[1]["value_schema_id"]

@@ -80,7 +80,7 @@ pub use group::{
     Subscription,
 };
 pub use metadata::{BrokerInfo, NodeId, PartitionInfo, TopicInfo};
-pub use offsets::{OffsetAt, Position};
+pub use offsets::{OffsetAt, Position, is_plausible_timestamp};
 pub use producer::{
     Acknowledged, Acks, Delivery, FailedRecords, Ledger, Producer, ProducerConfig, ProducerRecord,
     RetiredId, SendCounts, Throttles, murmur2,

@@ -25,6 +25,12 @@ pub enum Position {
     Timestamp(i64),
 }
 
+/// Returns whether a number that a person has given can be meant as milliseconds since 1970: it is
+/// 0, or a time from 1973 to 2286. The present in seconds is below that, and in microseconds above.
+pub fn is_plausible_timestamp(ms: i64) -> bool {
+    ms == 0 || (100_000_000_000..10_000_000_000_000).contains(&ms)
+}
+
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 

@@ -6,6 +6,7 @@ use std::marker::PhantomData;
 use base64::Engine;
 use base64::alphabet::STANDARD;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
+use ringlane_client::is_plausible_timestamp;
 use serde::de::{self, DeserializeOwned, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
@@ -150,6 +151,13 @@ pub(crate) fn decode_presumed_base64(text: &str) -> Result<Vec<u8>> {
 
 /// Returns ms since 1970, which `text` may be already, or else a time of RFC 3339.
 pub(crate) fn parse_time(text: &str) -> Result<i64> {
+    if text.parse().is_ok_and(|ms| !is_plausible_timestamp(ms)) {
+        let problem = format!(
+            "{text:.80} ms since 1970 is no time from 1973 to 2286. Give milliseconds, or a time \
+             such as 2026-01-31T23:59:00Z."
+        );
+        return Err(Error::new(error::BAD_REQUEST, problem));
+    }
     let of_date = || text.parse().ok().map(jiff::Timestamp::as_millisecond);
     text.parse().ok().or_else(of_date).filter(|ms| *ms >= 0).ok_or_else(|| {
         Error::new(

@@ -2,13 +2,11 @@
 
 mod last;
 
-use std::io::IsTerminal;
-
 use clap::ValueEnum;
-use ringlane_client::{Client, Error, Isolation, OffsetAt, Position};
+use ringlane_client::{Client, Error, Isolation, OffsetAt, Position, is_plausible_timestamp};
 
 use crate::amounts::Unit;
-use crate::output::tell;
+use crate::failure::Failure;
 use crate::rows;
 
 /// The values of Kafka's `isolation.level`.
@@ -49,7 +47,10 @@ pub fn parse(text: &str) -> Result<Place, String> {
         "earliest" | "beginning" => Some(Place::At(Position::Earliest)),
         "latest" | "end" => Some(Place::At(Position::Latest)),
         _ => match text.split_at_checked(1) {
-            Some(("@", ms)) => number_from(ms).map(Position::Timestamp).map(Place::At),
+            Some(("@", ms)) => match number_from(ms) {
+                Some(ms) if !is_plausible_timestamp(ms) => return Err(implausible(ms)),
+                ms => ms.map(Position::Timestamp).map(Place::At),
+            },
             Some(("-", amount)) => {
                 let ago = Unit::MS.convert(amount).ok().map(Place::Ago);
                 number_from(amount).map(Place::Last).or(ago)
@@ -75,13 +76,25 @@ fn number_from(digits: &str) -> Option<i64> {
 }
 
 /// Returns the milliseconds since 1970 if `number` can be a time from 2001 to 2286, in seconds or
-/// in milliseconds.
+/// in thousandths, millionths or billionths of them.
 fn as_time_ms(number: i64) -> Option<i64> {
     match number.checked_ilog10()? {
         9 => Some(number * 1000),
         12 => Some(number),
+        15 => Some(number / 1000),
+        18 => Some(number / 1_000_000),
         _ => None,
     }
+}
+
+/// Nothing is guessed, because records may well have timestamps in another unit.
+fn implausible(ms: i64) -> String {
+    let meant = as_time_ms(ms).map(|ms| format!("for {}, write @{ms}; ", rows::time(ms)));
+    format!(
+        "@ takes milliseconds since 1970, and {ms} of them is no time from 1973 to 2286; {}any \
+         other time can be written as in 1970-01-01T00:00:05.250Z",
+        meant.unwrap_or_default()
+    )
 }
 
 impl Place {
@@ -94,29 +107,28 @@ impl Place {
         }
     }
 
-    /// Warns of an offset that looks like a time, unless a partition of `topics` has reached it.
-    /// At a terminal, it also says a relative time in words.
-    pub async fn warn_of_time(self, option: &str, client: &Client, topics: &[String]) {
-        if let Self::Ago(ms) = self
-            && std::io::stderr().is_terminal()
-        {
-            tell(format!("ringlane: {option} means {} ago", Unit::MS.describe(ms.unsigned_abs())));
-        }
-        let Self::At(Position::Offset(offset)) = self else { return };
-        let Some(ms) = as_time_ms(offset) else { return };
+    /// Refuses an offset that looks like a time, unless a partition of `topics` has reached it.
+    pub async fn check(
+        self,
+        option: &str,
+        client: &Client,
+        topics: &[String],
+    ) -> Result<(), Failure> {
+        let Self::At(Position::Offset(offset)) = self else { return Ok(()) };
+        // Scripts write the largest offset for a partition's end.
+        let Some(ms) = as_time_ms(offset).filter(|_| offset < i64::MAX) else { return Ok(()) };
         for name in topics {
-            // The command itself reports these errors.
-            let Ok(topic) = client.topic(name).await else { return };
-            let all = Vec::from_iter(0..topic.partitions.len() as i32);
-            let ends = Self::At(Position::Latest).find(client, name, &all).await;
-            if ends.is_ok_and(|ends| ends.iter().any(|end| end.offset >= offset)) {
-                return;
+            let all = Vec::from_iter(0..client.topic(name).await?.partitions.len() as i32);
+            let ends = Self::At(Position::Latest).find(client, name, &all).await?;
+            if ends.iter().any(|end| end.offset >= offset) {
+                return Ok(());
             }
         }
-        tell(format!(
-            "ringlane: {option} {offset} is taken as an offset; for the time {}, write @{ms}",
+        Err(Failure::Usage(format!(
+            "{option} {offset} is an offset that no partition has reached; for the time {}, write \
+             @{ms}, and for the end, latest",
             rows::time(ms)
-        ));
+        )))
     }
 
     fn time_before(client: &Client, ms: i64) -> Position {
@@ -175,7 +187,7 @@ impl Place {
 }
 
 /// Milliseconds since 1970-01-01T00:00:00Z of a time in RFC 3339.
-fn rfc3339_ms(text: &str) -> Option<i64> {
+pub fn rfc3339_ms(text: &str) -> Option<i64> {
     let (date, rest) = text.split_once(['T', 't', ' '])?;
     let [year, month, day] = numbers(date, '-')?;
     let offset_at = rest.find(['Z', 'z', '+', '-'])?;
@@ -258,6 +270,16 @@ mod tests {
         for bad in ["", "-", "--1", "-+1", "@", "@-5", "soon", "2023-11", "99999999999999999999"] {
             assert!(parse(bad).is_err(), "{bad}");
         }
+    }
+
+    #[test]
+    fn a_time_in_another_unit_is_refused_with_its_milliseconds() {
+        for text in ["@1700000000", "@1700000000000000", "@1700000000000000000"] {
+            assert!(parse(text).unwrap_err().contains("write @1700000000000;"), "{text}");
+        }
+        assert!(parse("@20260501").is_err() && parse("@20260501120000").is_err());
+        assert_eq!(parse("@0"), Ok(Place::At(Position::Timestamp(0))));
+        assert_eq!(parse("1970-01-01T00:00:05.250Z"), Ok(Place::At(Position::Timestamp(5250))));
     }
 
     /// `date -u -d TIME +%s`.

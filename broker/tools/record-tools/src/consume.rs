@@ -170,10 +170,9 @@ async fn consume(client: Client, mut args: Consume) -> Result<(), Failure> {
     };
     let names = [&[args.topic.to_string()], &args.more[..]].concat();
     let topics = Topics { names, regex: args.regex }.resolve(&client).await?;
-    if !args.quiet {
-        args.from.warn_of_time("--from", &client, &topics).await;
-        if let Some(to) = args.to {
-            to.warn_of_time("--to", &client, &topics).await;
+    for (option, place) in [("--from", Some(args.from)), ("--to", args.to)] {
+        if let Some(place) = place {
+            place.check(option, &client, &topics).await?;
         }
     }
     let mut source = Source::open(&client, &topics, &args).await?;

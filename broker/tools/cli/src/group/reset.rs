@@ -110,7 +110,7 @@ async fn positions(
         )));
     }
     let (topics, mut moved) = (Vec::from_iter(topics), Vec::new());
-    to.warn_of_time("--to", client, &topics).await;
+    to.check("--to", client, &topics).await?;
     for topic in &topics {
         moved.extend(places(client, args, to, topic).await?);
     }

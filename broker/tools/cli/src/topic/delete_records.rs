@@ -67,7 +67,7 @@ pub(super) async fn run(client: Client, args: DeleteRecords) -> Result<(), Failu
         Place::Ago(ms) => {
             tell(format!("ringlane: --before means {} ago", Unit::MS.describe(ms.unsigned_abs())))
         }
-        _ => args.before.warn_of_time("--before", &client, &topics).await,
+        _ => args.before.check("--before", &client, &topics).await?,
     }
     for topic in &topics {
         let planned = plan(&client, topic, &args).await?;

@@ -2,9 +2,11 @@
 //! headers, timestamps and what is no text.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use ringlane_cli::position::rfc3339_ms;
 use ringlane_schemas::without_whitespace;
 use serde_json::value::RawValue;
 
@@ -27,6 +29,9 @@ pub(super) struct JsonRecord {
     /// Whether `consume` decoded the key, and the value.
     pub(super) is_decoded: [bool; 2],
 }
+
+/// The years 2001 to 2286. As milliseconds, these are in the first months of 1970.
+const RECENT_SECONDS: Range<i64> = 1_000_000_000..10_000_000_000;
 
 /// Names that may stand in a record.
 const NAMES: [&str; 11] = [
@@ -55,8 +60,7 @@ pub(super) fn parse(line: &[u8], has_schema: [bool; 2]) -> Result<JsonRecord, St
         ));
     }
     let value = part(&object, "value", has_schema[1])?;
-    let timestamp = serde_json::from_str(text_of(&object, "timestamp"))
-        .map_err(|_| "the timestamp must be a number of milliseconds since 1970")?;
+    let timestamp = timestamp(&object)?;
     Ok(JsonRecord {
         key: part(&object, "key", has_schema[0])?.flatten(),
         value: value.ok_or("the field \"value\" is missing; set it to null for a tombstone")?,
@@ -65,6 +69,23 @@ pub(super) fn parse(line: &[u8], has_schema: [bool; 2]) -> Result<JsonRecord, St
         partition: text_of(&object, "partition").parse().ok(),
         is_decoded: ["key_schema_id", "value_schema_id"].map(|name| object.contains_key(name)),
     })
+}
+
+fn timestamp(object: &Object<'_>) -> Result<Option<i64>, &'static str> {
+    let wrong = "the timestamp must be a number of milliseconds since 1970, or a time such as \
+                 \"2026-05-01T12:00:00Z\"";
+    let json = text_of(object, "timestamp");
+    if let Ok(text) = serde_json::from_str::<String>(json) {
+        return rfc3339_ms(&text).filter(|ms| *ms >= 0).map(Some).ok_or(wrong);
+    }
+    match serde_json::from_str(json).map_err(|_| wrong)? {
+        // A line with an offset is the copy of a stored record, which has to stay as it is.
+        Some(number) if RECENT_SECONDS.contains(&number) && !object.contains_key("offset") => {
+            Err("the timestamp seems to be in seconds; write it in milliseconds, or as a time \
+                 such as \"2026-05-01T12:00:00Z\"")
+        }
+        ms => Ok(ms),
+    }
 }
 
 /// The JSON of a member, which is null if it is missing.
@@ -136,6 +157,17 @@ fn headers(object: &Object<'_>) -> Result<Vec<OwnedHeader>, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_timestamp_in_seconds_is_refused_unless_the_line_is_a_copy() {
+        let stamp = |fields: &str| {
+            let line = format!(r#"{{"value":"v","timestamp":{fields}}}"#);
+            parse(line.as_bytes(), [false; 2]).map(|record| record.timestamp)
+        };
+        assert!(stamp("1700000000").unwrap_err().contains("in seconds"));
+        assert_eq!(stamp(r#"1700000000,"offset":7"#), Ok(Some(1_700_000_000)));
+        assert_eq!(stamp(r#""2023-11-14T22:13:20Z""#), Ok(Some(1_700_000_000_000)));
+    }
 
     #[test]
     fn a_record_is_read_as_it_was_printed() {

@@ -6,7 +6,7 @@ use std::process::Command;
 use serde_json::Value;
 
 use super::typed::paste;
-use crate::support::broker::{Broker, wait_until};
+use crate::support::broker::{Broker, Directory, wait_until};
 use crate::support::command::{command, end, run, run_with};
 
 const RECORDS: &str = r#"{"partition":2,"key":"k","value_base64":"/wA=","timestamp":5}
@@ -148,4 +148,32 @@ fn broker_config_asks_at_a_terminal_before_an_unset_deletes_records() {
     assert!(!shown.contains("of own"), "{shown}");
     assert!(run(&broker, &["broker", "config", "log.retention.bytes"]).contains("cluster"));
     assert_eq!(config("--unset log.retention.bytes", "y\n").0, Some(0));
+}
+
+#[test]
+fn a_question_names_its_cluster() {
+    let broker = with_orders(&[]);
+    let (code, shown) = paste(&broker, "", "topic delete orders", "n\n");
+    let question = format!(" at {}? [y/N]", broker.address);
+    assert!(code == Some(1) && shown.contains(&question), "{shown}");
+}
+
+#[test]
+fn a_profile_is_not_called_current_while_a_variable_selects_another_cluster() {
+    let directory = Directory::new();
+    let profile = |variable: (&str, &str), arguments: &str| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_ringlane"));
+        command.env_clear().env("XDG_CONFIG_HOME", directory.path("")).envs([variable]);
+        let output = command.arg("profile").args(arguments.split(' ')).output().expect("it runs");
+        let said = String::from_utf8([output.stdout, output.stderr].concat()).expect("text");
+        (output.status.success(), said)
+    };
+    let same = ("RINGLANE_BOOTSTRAP", "localhost:1");
+    assert!(profile(same, "create staging --bootstrap 127.0.0.1:1").0);
+    assert!(profile(same, "use staging").0 && profile(same, "list").1.contains(" yes "));
+    for other in [("RINGLANE_BOOTSTRAP", "127.0.0.1:2"), ("RINGLANE_PROFILE", "production")] {
+        let (is_success, said) = profile(other, "use staging");
+        assert!(!is_success && said.contains(&format!("unset {}", other.0)), "{said}");
+        assert!(!profile(other, "list").1.contains(" yes "));
+    }
 }

@@ -24,6 +24,7 @@ pub mod position;
 mod profile;
 #[doc(hidden)]
 pub mod progress;
+mod question;
 mod quota;
 mod remote;
 mod rows;

@@ -3,7 +3,6 @@
 mod defaults;
 
 use std::collections::BTreeMap;
-use std::io::{self, IsTerminal};
 
 use ringlane_client::{
     Admin, Client, ConfigEntry, ConfigResource, ConfigSource, Position, log_dirs, remote, route,
@@ -11,7 +10,7 @@ use ringlane_client::{
 
 use crate::configs::Resource;
 use crate::failure::Failure;
-use crate::output::{prompt, tell};
+use crate::question::{cluster_of, confirm, must_ask};
 use crate::rows::size;
 pub(crate) use defaults::Defaults;
 use defaults::{SETTINGS, as_topic_values};
@@ -64,34 +63,25 @@ pub(crate) async fn ask(
     has_agreed: bool,
     changes: &[Change<'_>],
 ) -> Result<(), Failure> {
-    if must_ask(has_agreed) { confirm(&estimate(client, changes).await) } else { Ok(()) }
-}
-
-/// Like [`ask`] for [`Change::Defaults`], when no broker can be asked about the topics.
-pub(crate) fn ask_without_brokers(has_agreed: bool, change: Defaults<'_>) -> Result<(), Failure> {
-    if change.may_delete() && must_ask(has_agreed) {
-        confirm(&[Loss::by_defaults()])
-    } else {
-        Ok(())
-    }
-}
-
-fn must_ask(has_agreed: bool) -> bool {
-    !has_agreed && io::stdin().is_terminal() && io::stderr().is_terminal()
-}
-
-fn confirm(losses: &[Loss]) -> Result<(), Failure> {
-    if losses.is_empty() {
+    if !must_ask(has_agreed) {
         return Ok(());
     }
-    losses.iter().for_each(|loss| tell(loss.sentence()));
-    prompt("continue? [y/N] ");
-    let mut reply = String::new();
-    io::stdin().read_line(&mut reply).map_err(|error| format!("cannot read the reply: {error}"))?;
-    match reply.trim().to_ascii_lowercase().as_str() {
-        "y" | "yes" => Ok(()),
-        _ => Err(Failure::Failed("nothing was changed; --yes skips the confirmation".into())),
+    let sentences = Vec::from_iter(estimate(client, changes).await.iter().map(Loss::sentence));
+    confirm(&cluster_of(client), &sentences)
+}
+
+/// Like [`ask`] for [`Change::Defaults`] at `controllers`, when no broker can be asked about the
+/// topics.
+pub(crate) fn ask_without_brokers(
+    controllers: &[String],
+    has_agreed: bool,
+    change: Defaults<'_>,
+) -> Result<(), Failure> {
+    if !change.may_delete() || !must_ask(has_agreed) {
+        return Ok(());
     }
+    let cluster = format!("the cluster whose controller is at {}", controllers.join(","));
+    confirm(&cluster, &[Loss::by_defaults().sentence()])
 }
 
 /// Returns what `changes` would delete.

@@ -4,15 +4,16 @@ use std::path::{self, Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use ringlane_command::profiles::{
-    BOOTSTRAP_KEY, CURRENT, cannot, check_bootstrap, current, directory, existing, file, names,
-    stored_choice,
+    BOOTSTRAP_KEY, BOOTSTRAP_VARIABLE, CURRENT, PROFILE_VARIABLE, cannot, check_bootstrap, current,
+    directory, existing, file, names, stored_choice, variable,
 };
 use ringlane_properties::{Property, expand_home};
 use ringlane_reactor::host_files;
 use serde_json::json;
 
+use crate::connect::shares_address;
 use crate::failure::Failure;
-use crate::output::print_line;
+use crate::output::{print_line, tell};
 use crate::rows::Rows;
 
 const FILE_BYTES_MAX: u64 = 16 << 20;
@@ -37,6 +38,8 @@ enum Command {
     /// List the profiles.
     List(Rows),
     /// Choose the default profile, for commands that do not specify a cluster.
+    ///
+    /// This fails while $RINGLANE_BOOTSTRAP or $RINGLANE_PROFILE selects another cluster.
     Use {
         /// The profile's name.
         #[arg(required_unless_present = "none")]
@@ -72,7 +75,7 @@ impl Profile {
             Command::Create(args) => create(&args),
             Command::List(rows) => list(rows),
             Command::Use { name, .. } => {
-                name.as_deref().map(existing).transpose()?;
+                check_choice(name.as_deref())?;
                 write(&directory()?.join(CURRENT), name.as_deref().unwrap_or_default())?;
                 print_line(format!("using {}", name.as_deref().unwrap_or("no profile")))
             }
@@ -86,6 +89,30 @@ impl Profile {
             }
         }
     }
+}
+
+/// Fails if a variable would send the commands of this shell elsewhere than to the profile `name`.
+fn check_choice(name: Option<&str>) -> Result<(), Failure> {
+    let properties = name.map(|name| read(&existing(name)?)).transpose()?;
+    let variable = match (variable(PROFILE_VARIABLE), &properties) {
+        (_, Some(properties)) if is_overridden(properties) => BOOTSTRAP_VARIABLE,
+        (Some(other), _) if Some(&*other) != name => PROFILE_VARIABLE,
+        _ => return Ok(()),
+    };
+    Err(Failure::Failed(format!(
+        "${variable} takes precedence and selects another cluster, so nothing was changed; run \
+         `unset {variable}` first, or pass --profile to each command"
+    )))
+}
+
+/// Returns whether the variable has other addresses than the profile with these `properties`.
+fn is_overridden(properties: &[Property]) -> bool {
+    let own = value(properties, BOOTSTRAP_KEY).unwrap_or_default();
+    variable(BOOTSTRAP_VARIABLE).is_some_and(|addresses| !shares_address(&addresses, own))
+}
+
+fn value<'a>(properties: &'a [Property], key: &str) -> Option<&'a str> {
+    properties.iter().rfind(|it| it.key == key).map(|it| &*it.value)
 }
 
 fn write(path: &Path, text: &str) -> Result<(), String> {
@@ -134,11 +161,15 @@ fn list(rows: Rows) -> Result<(), Failure> {
     for name in names()? {
         let path = file(&name)?;
         let properties = read(&path)?;
-        let value = |key: &str| properties.iter().rfind(|it| it.key == key).map(|it| &*it.value);
+        let is_chosen = current.as_ref() == Some(&name);
+        let is_current = is_chosen && !is_overridden(&properties);
+        if is_chosen && !is_current {
+            tell(format!("ringlane: ${BOOTSTRAP_VARIABLE} selects another cluster than {name}"));
+        }
         all.push(json!({
-            "name": name, "current": current.as_ref() == Some(&name),
-            "bootstrap": value(BOOTSTRAP_KEY), "file": path.display().to_string(),
-            "protocol": value("security.protocol").unwrap_or("PLAINTEXT"),
+            "name": name, "current": is_current,
+            "bootstrap": value(&properties, BOOTSTRAP_KEY), "file": path.display().to_string(),
+            "protocol": value(&properties, "security.protocol").unwrap_or("PLAINTEXT"),
         }));
     }
     rows.print("name current bootstrap protocol file", all)

@@ -13,7 +13,7 @@ use crate::amounts::{Unit, amount};
 use crate::failure::Failure;
 use crate::hint;
 use crate::output::tell;
-use crate::profiles::{self, BOOTSTRAP_KEY};
+use crate::profiles::{self, BOOTSTRAP_KEY, BOOTSTRAP_VARIABLE};
 
 pub(crate) const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
 
@@ -36,6 +36,12 @@ fn complete(address: &str) -> String {
 pub fn addresses(list: &str) -> Result<Vec<String>, Failure> {
     profiles::check_bootstrap(list)?;
     Ok(list.split(',').map(complete).collect())
+}
+
+/// Returns whether two comma-separated lists have an address in common.
+pub fn shares_address(one: &str, other: &str) -> bool {
+    let plain = |it: &str| complete(it).replace("localhost:", "127.0.0.1:");
+    one.split(',').any(|address| other.split(',').any(|it| plain(it) == plain(address)))
 }
 
 /// Which cluster to talk to.
@@ -142,7 +148,7 @@ impl Connect {
             .then(|| self.bootstrap.join(","))
             .or_else(|| profile.as_ref().and_then(servers))
             .or_else(|| servers(&file))
-            .or_else(|| profiles::variable("RINGLANE_BOOTSTRAP"));
+            .or_else(|| profiles::variable(BOOTSTRAP_VARIABLE));
         if addresses.is_none() && profile.is_none() {
             profile = profiles::current()?.as_deref().map(read_profile).transpose()?;
             addresses = profile.as_ref().and_then(servers);
@@ -171,9 +177,7 @@ impl Connect {
 
     /// Returns whether the command's cluster has one of these comma-separated addresses.
     pub(crate) fn has_any_of(&self, addresses: &str) -> bool {
-        let plain = |it: &str| complete(it).replace("localhost:", "127.0.0.1:");
-        let own = self.destination().map(|it| it.bootstrap).unwrap_or_default();
-        addresses.split(',').any(|address| own.iter().any(|it| plain(it) == plain(address)))
+        self.destination().is_ok_and(|it| shares_address(&it.bootstrap.join(","), addresses))
     }
 
     /// Asks the cluster for its id, on a connection of its own.

@@ -7,6 +7,9 @@ use ringlane_properties::did_you_mean;
 use ringlane_reactor::{host_files, read_to_string};
 
 pub const BOOTSTRAP_KEY: &str = "bootstrap.servers";
+/// Both variables take precedence over the profile of `ringlane profile use`.
+pub const BOOTSTRAP_VARIABLE: &str = "RINGLANE_BOOTSTRAP";
+pub const PROFILE_VARIABLE: &str = "RINGLANE_PROFILE";
 /// The file that names the current profile.
 pub const CURRENT: &str = "current";
 const SUFFIX: &str = ".properties";
@@ -49,7 +52,7 @@ pub fn existing(name: &str) -> Result<PathBuf, String> {
 
 /// Returns the name of the profile for commands that name no cluster.
 pub fn current() -> Result<Option<String>, String> {
-    variable("RINGLANE_PROFILE").map_or_else(stored_choice, |name| Ok(Some(name)))
+    variable(PROFILE_VARIABLE).map_or_else(stored_choice, |name| Ok(Some(name)))
 }
 
 pub fn stored_choice() -> Result<Option<String>, String> {

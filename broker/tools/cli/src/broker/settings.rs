@@ -142,7 +142,7 @@ impl Config {
             None => {}
         }
         if scope.has_changes() {
-            loss::ask_without_brokers(yes, scope.change())?;
+            loss::ask_without_brokers(&addresses, yes, scope.change())?;
             let described = own.map(|(id, _)| controller.resource(Some(id)));
             return scope.alter(&client, target, described).await;
         }

@@ -1,0 +1,35 @@
+//! Asks a person at a terminal before a change that cannot be taken back. Scripts are never asked.
+
+use std::io::{self, IsTerminal};
+
+use ringlane_client::Client;
+
+use crate::failure::Failure;
+use crate::output::{prompt, tell};
+
+/// `has_agreed` is --yes.
+pub(crate) fn must_ask(has_agreed: bool) -> bool {
+    !has_agreed && io::stdin().is_terminal() && io::stderr().is_terminal()
+}
+
+/// Names the cluster of `client`. A variable or a profile may have chosen it, which the command
+/// line does not show.
+pub(crate) fn cluster_of(client: &Client) -> String {
+    let id = client.cluster_id().map(|id| format!(" {id}")).unwrap_or_default();
+    format!("the cluster{id} at {}", client.config().bootstrap.join(","))
+}
+
+/// Fails unless there are no `consequences`, or the user accepts them for `cluster`.
+pub(crate) fn confirm(cluster: &str, consequences: &[String]) -> Result<(), Failure> {
+    if consequences.is_empty() {
+        return Ok(());
+    }
+    consequences.iter().for_each(tell);
+    prompt(&format!("continue on {cluster}? [y/N] "));
+    let mut reply = String::new();
+    io::stdin().read_line(&mut reply).map_err(|error| format!("cannot read the reply: {error}"))?;
+    match reply.trim().to_ascii_lowercase().as_str() {
+        "y" | "yes" => Ok(()),
+        _ => Err(Failure::Failed("nothing was changed; --yes skips the confirmation".into())),
+    }
+}

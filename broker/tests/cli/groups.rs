@@ -221,3 +221,23 @@ fn a_range_of_offsets_or_times_is_consumed() {
     assert_eq!(range("-1h", "-1"), "a\nb\nc\n");
     assert_eq!(range("earliest", "-1h"), "");
 }
+
+#[test]
+fn a_reset_shows_what_it_skips_or_repeats_and_asks_at_a_terminal() {
+    let broker = Broker::start(&[]);
+    run(&broker, &["topic", "create", "t", "--partitions", "1"]);
+    run_with(&broker, &["produce", "t"], b"a\nb\nc\nd\ne\n");
+    let typed = |options: &str, reply| {
+        super::typed::paste(&broker, "", &format!("group reset g --topic t {options}"), reply)
+    };
+    assert_eq!(typed("--to 1", "").0, Some(0), "a new group has nothing to lose");
+    for (to, sentence) in [("latest", "g skip up to 4 "), ("earliest", "g repeat up to 1 ")] {
+        let (code, shown) = typed(&format!("--to {to}"), "n\n");
+        assert!(code == Some(1) && shown.contains(sentence), "{shown}");
+    }
+    run(&broker, &["topic", "delete-records", "t", "--before", "2"]);
+    let row = &json(&broker, &["group", "reset", "g", "--to", "latest", "--dry-run"])[0];
+    assert_eq!(json!([row["before"], row["skipped"], row["repeated"]]), json!([1, 3, 0]));
+    assert_eq!((typed("--to 4", "y\n").0, typed("--to 3 --yes", "").0), (Some(0), Some(0)));
+    assert_eq!(run(&broker, &["consume", "t", "--group", "g", "-e"]), "d\ne\n");
+}

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::{ArgGroup, Args};
 use ringlane_client::groups::{self, GroupType};
-use ringlane_client::{Client, GroupOffset, Position};
+use ringlane_client::{Client, GroupOffset, OffsetAt, Position};
 use serde_json::json;
 
 use super::{describe, offsets_file};
@@ -14,8 +14,30 @@ use crate::failure::{Failure, Named};
 use crate::hint;
 use crate::output::{Table, print, print_json, print_line, tell};
 use crate::position::{self, IsolationLevel, Place};
+use crate::question::{cluster_of, confirm, must_ask};
+
+/// The new offset of a partition, and what it means for the group.
+struct Move {
+    to: GroupOffset,
+    before: Option<i64>,
+    /// By how many offsets of the log the group moves forward, or back if it is negative. `None`
+    /// without a committed offset.
+    distance: Option<i64>,
+}
+
+impl Move {
+    fn skipped(&self) -> Option<i64> {
+        self.distance.map(|distance| distance.max(0))
+    }
+
+    fn repeated(&self) -> Option<i64> {
+        self.distance.map(|distance| (-distance).max(0))
+    }
+}
 
 /// Set the offsets of a group that has no members.
+///
+/// The command shows how many offsets the group skips or repeats. At a terminal, it asks first.
 #[derive(Args, Clone)]
 #[command(group = ArgGroup::new("source").required(true))]
 pub(super) struct Reset {
@@ -50,6 +72,9 @@ pub(super) struct Reset {
     /// Show what would change, and change nothing.
     #[arg(long)]
     dry_run: bool,
+    /// Do not ask for confirmation before the group skips or repeats records.
+    #[arg(long, short)]
+    yes: bool,
     /// As JSON.
     #[arg(long)]
     json: bool,
@@ -86,10 +111,55 @@ pub(super) async fn reset(client: Client, args: Reset) -> Result<(), Failure> {
         Some(to) => positions(&client, &args, to.fixed(&client), &committed).await?,
         None => copies(&client, &args).await?,
     };
+    let moves = measure(&client, &committed, &moved).await?;
     if !args.dry_run {
+        if must_ask(args.yes) {
+            confirm(&cluster_of(&client), &consequences(group, &moves))?;
+        }
         groups::set_offsets(&client, group, kind, &moved).await?;
     }
-    show(&args, &committed, &moved)
+    show(&args, &moves)
+}
+
+/// Compares `moved` with the committed offsets. Records that are deleted already do not count.
+async fn measure(
+    client: &Client,
+    committed: &BTreeMap<(String, i32), i64>,
+    moved: &[GroupOffset],
+) -> Result<Vec<Move>, Failure> {
+    let mut moves = Vec::new();
+    for of_topic in moved.chunk_by(|one, other| one.topic == other.topic) {
+        let before = |to: &GroupOffset| committed.get(&(to.topic.clone(), to.partition)).copied();
+        let old = Vec::from_iter(of_topic.iter().map(|to| OffsetAt {
+            partition: to.partition,
+            offset: before(to).unwrap_or(to.offset),
+            timestamp: -1,
+        }));
+        let old = groups::clamp_to_log(client, &of_topic[0].topic, &old).await?;
+        moves.extend(of_topic.iter().zip(old).map(|(to, old)| Move {
+            to: to.clone(),
+            before: before(to),
+            distance: before(to).map(|_| to.offset - old.offset),
+        }));
+    }
+    Ok(moves)
+}
+
+/// Returns a sentence for each topic and direction. Markers and compacted records have offsets too,
+/// so the numbers are upper bounds.
+fn consequences(group: &str, moves: &[Move]) -> Vec<String> {
+    let mut sentences = Vec::new();
+    for of_topic in moves.chunk_by(|one, other| one.to.topic == other.to.topic) {
+        let topic = &of_topic[0].to.topic;
+        let skipped: i64 = of_topic.iter().filter_map(Move::skipped).sum();
+        let repeated: i64 = of_topic.iter().filter_map(Move::repeated).sum();
+        for (verb, count) in [("skip", skipped), ("repeat", repeated)] {
+            sentences.extend((count > 0).then(|| {
+                format!("this makes {group} {verb} up to {count} of the records of {topic}")
+            }));
+        }
+    }
+    sentences
 }
 
 /// The offsets of `to` in the topics that were named, or in those with committed offsets.
@@ -158,28 +228,22 @@ async fn places(
     Ok(groups::clamp_to_log(client, topic, &wanted).await?)
 }
 
-fn show(
-    args: &Reset,
-    committed: &BTreeMap<(String, i32), i64>,
-    moved: &[GroupOffset],
-) -> Result<(), Failure> {
-    let was = |at: &GroupOffset| committed.get(&(at.topic.clone(), at.partition)).copied();
+fn show(args: &Reset, moves: &[Move]) -> Result<(), Failure> {
     if args.json {
-        let place = |at: &GroupOffset| {
+        let row = |it: &Move| {
             json!({
-                "topic": at.topic, "partition": at.partition, "committed": at.offset, "before": was(at),
+                "topic": it.to.topic, "partition": it.to.partition, "committed": it.to.offset,
+                "before": it.before, "skipped": it.skipped(), "repeated": it.repeated(),
             })
         };
-        return print_json(&moved.iter().map(place).collect());
+        return print_json(&moves.iter().map(row).collect());
     }
-    let mut table = Table::new(&["TOPIC", "PARTITION", "BEFORE", "COMMITTED"]);
-    for at in moved {
-        table.row(vec![
-            at.topic.clone(),
-            at.partition.to_string(),
-            was(at).map_or("-".into(), |offset| offset.to_string()),
-            at.offset.to_string(),
-        ]);
+    let mut table =
+        Table::new(&["TOPIC", "PARTITION", "BEFORE", "COMMITTED", "SKIPPED", "REPEATED"]);
+    for it in moves {
+        let numbers = [it.before, Some(it.to.offset), it.skipped(), it.repeated()]
+            .map(|number| number.map_or("-".into(), |number| number.to_string()));
+        table.row([&[it.to.topic.clone(), it.to.partition.to_string()], &numbers[..]].concat());
     }
     let group = &args.group;
     let what = match args.dry_run {

@@ -18,6 +18,7 @@ pub mod framing;
 mod json;
 mod json_text;
 mod limits;
+mod meaning;
 mod protobuf;
 mod reference;
 mod row_reader;

@@ -1,11 +1,18 @@
-//! Avro's rules of schema resolution, as a check. Logical types play no part, as in Java.
+//! Avro's rules of schema resolution, as a check. Java resolves without regard to logical types,
+//! and then applies the reader's, so values must also keep their meaning.
 
 use super::default::try_default;
+use super::logical;
 use super::model::{Enum, Field, Model, Node, NodeId, Record, Type, split_name};
 use crate::comparison::{Compare, Comparison, Incompatibility};
+use crate::meaning::{self, Meaning};
+
+/// Comparing so many names takes about as long as one step of a check.
+const BRANCHES_PER_STEP: usize = 32;
 
 pub(super) fn check(reader: &Model, writer: &Model) -> Vec<Incompatibility> {
-    let mut check = Check { reader, writer, comparison: Comparison::new("") };
+    let meanings = [reader, writer].map(|model| model.nodes.iter().map(logical::meaning).collect());
+    let mut check = Check { reader, writer, meanings, comparison: Comparison::new("") };
     check.types(reader.root, writer.root);
     check.comparison.finish()
 }
@@ -13,6 +20,8 @@ pub(super) fn check(reader: &Model, writer: &Model) -> Vec<Incompatibility> {
 struct Check<'a> {
     reader: &'a Model,
     writer: &'a Model,
+    /// Of each node of the reader, and of the writer.
+    meanings: [Vec<Option<Meaning>>; 2],
     comparison: Comparison,
 }
 
@@ -34,14 +43,23 @@ impl Check<'_> {
             (Type::Union(branches), _) => check.union(branches, writer_id),
             (Type::Array(r), Type::Array(w)) => check.at("items", |check| check.types(*r, *w)),
             (Type::Map(r), Type::Map(w)) => check.at("values", |check| check.types(*r, *w)),
+            _ if !may_resolve(reader, writer) => check.mismatch(reader, writer),
+            _ if check.is_misread(reader_id, writer_id) => {
+                let (r, w) = (check.meanings[0][reader_id], check.meanings[1][writer_id]);
+                check.at("logicalType", |check| meaning::report(check, r, w));
+            }
             _ if reader.ty.keyword() == writer.ty.keyword() => check.same_kind(reader, writer),
-            (Type::Long, Type::Int)
-            | (Type::Float, Type::Int | Type::Long)
-            | (Type::Double, Type::Int | Type::Long | Type::Float)
-            | (Type::Bytes, Type::String)
-            | (Type::String, Type::Bytes) => {}
-            _ => check.mismatch(reader, writer),
+            _ => {}
         });
+    }
+
+    /// A plain number may turn out to be a time, because it stays that number. The bytes of a
+    /// decimal mean nothing without its scale.
+    fn is_misread(&self, reader: NodeId, writer: NodeId) -> bool {
+        match (self.meanings[0][reader], self.meanings[1][writer]) {
+            (Some(reader), Some(writer)) => reader.misreads(writer),
+            (reader, writer) => matches!(reader.or(writer), Some(Meaning::Decimal { .. })),
+        }
     }
 
     fn mismatch(&mut self, reader: &Node, writer: &Node) {
@@ -51,7 +69,17 @@ impl Check<'_> {
     }
 
     fn union(&mut self, branches: &[NodeId], writer_id: NodeId) {
-        let writer = &self.writer.nodes[writer_id];
+        let (nodes, writer) = (&self.reader.nodes, &self.writer.nodes[writer_id]);
+        let namesake = branches.iter().find(|id| nodes[**id].label() == writer.label());
+        // Avro takes this branch, even if a later one would keep the meaning.
+        let taken =
+            namesake.or_else(|| branches.iter().find(|id| is_promotion(&nodes[**id], writer)));
+        if !self.spend(branches.len() / BRANCHES_PER_STEP) {
+            return;
+        }
+        if let Some(&taken) = taken.filter(|id| self.is_misread(**id, writer_id)) {
+            return self.types(taken, writer_id);
+        }
         for &branch in branches {
             let reader = &self.reader.nodes[branch];
             // Unions of many records would otherwise compare the fields of every pair.
@@ -66,8 +94,7 @@ impl Check<'_> {
         let cause = format_args!("no branch of the reader's union can read the writer's {label}");
         self.report("MISSING_UNION_BRANCH", cause);
         // The branch of the same name says what to change.
-        if let Some(&namesake) = branches.iter().find(|id| self.reader.nodes[**id].label() == label)
-        {
+        if let Some(&namesake) = namesake {
             self.types(namesake, writer_id);
         }
     }
@@ -134,6 +161,21 @@ impl Check<'_> {
             self.report("MISSING_ENUM_SYMBOLS", cause);
         }
     }
+}
+
+fn may_resolve(reader: &Node, writer: &Node) -> bool {
+    reader.ty.keyword() == writer.ty.keyword() || is_promotion(reader, writer)
+}
+
+fn is_promotion(reader: &Node, writer: &Node) -> bool {
+    matches!(
+        (&reader.ty, &writer.ty),
+        (Type::Long, Type::Int)
+            | (Type::Float, Type::Int | Type::Long)
+            | (Type::Double, Type::Int | Type::Long | Type::Float)
+            | (Type::Bytes, Type::String)
+            | (Type::String, Type::Bytes)
+    )
 }
 
 /// Namespaces do not count, except in aliases. Unnamed types are all named alike.

@@ -8,10 +8,9 @@ use super::decimal::Decimal;
 use super::model::{Node, Type};
 use crate::datum::Datum;
 use crate::error::{Result, invalid};
+use crate::meaning::{MICROSECOND, MILLISECOND, Meaning};
 use crate::scalar::has_leap_second;
 
-const MILLISECOND: i128 = 1_000_000;
-const MICROSECOND: i128 = 1000;
 const SECOND: i128 = 1000 * MILLISECOND;
 const DAY: i128 = 86_400 * SECOND;
 const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
@@ -45,6 +44,29 @@ pub(super) enum Logical {
 pub(super) enum Underlying<B> {
     Number(i64),
     Bytes(B),
+}
+
+/// Returns what the values of `node` stand for, by its logical type or by its name in Connect.
+pub(super) fn meaning(node: &Node) -> Option<Meaning> {
+    let property = |key: &str| {
+        node.attributes.properties.iter().find(|it| it.0 == key).map(|(_, value)| value)
+    };
+    Some(match Logical::of(node) {
+        Some(Logical::Decimal(Decimal::Scaled { scale, .. })) => {
+            Meaning::Decimal { scale: Some(scale) }
+        }
+        Some(Logical::Decimal(Decimal::Big)) => Meaning::Decimal { scale: None },
+        Some(Logical::Date) => Meaning::Date,
+        Some(Logical::Time { unit }) => Meaning::Time { unit },
+        Some(Logical::Timestamp { unit, is_local }) => {
+            Meaning::Timestamp { unit, is_local: Some(is_local) }
+        }
+        Some(Logical::Uuid { .. } | Logical::Duration) | None => {
+            let name = property("connect.name")?.as_str()?;
+            let parameters = property("connect.parameters").map(|it| it.to_value());
+            return Meaning::of_connect(name, &parameters.unwrap_or_default());
+        }
+    })
 }
 
 impl Logical {

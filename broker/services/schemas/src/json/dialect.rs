@@ -3,7 +3,7 @@
 use boon::Draft;
 use serde_json::{Map, Value};
 
-use super::graph::Node;
+use super::graph::{FORMATS, Node};
 
 /// Each type with its keywords in all drafts, before 2019-09 only, and from then on only.
 const KEYWORDS: [(&str, [&[&str]; 3]); 4] = [
@@ -62,9 +62,8 @@ pub(super) fn apply(draft: Draft, object: &Map<String, Value>, node: &mut Node) 
         node.scalars.extend(counts.map(|(keyword, count)| (keyword.clone(), count.clone())));
     }
     node.is_connect_bytes = object.get("connect.type").is_some_and(|name| name == "bytes");
-    let annotations =
-        ["title", "aliases", "connect.parameters"].map(|name| object.get_key_value(name));
-    let annotations = annotations.into_iter().flatten();
+    let annotations = ["title", "aliases", "connect.parameters"].into_iter().chain(FORMATS);
+    let annotations = annotations.filter_map(|name| object.get_key_value(name));
     node.annotations.extend(annotations.map(|(name, value)| (name.clone(), value.clone())));
     for (name, [common, older, newer]) in KEYWORDS {
         let mut keywords = common.iter().chain(if is_modern { newer } else { older });

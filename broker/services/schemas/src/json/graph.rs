@@ -10,6 +10,9 @@ pub(super) type NodeId = usize;
 /// Where a document without an `$id` is taken to be. Nothing is ever loaded from it.
 pub(super) const ROOT_URL: &str = "registry:/-";
 
+/// The keywords that say how to understand a string or a number.
+pub(super) const FORMATS: [&str; 3] = ["format", "contentEncoding", "contentMediaType"];
+
 #[derive(Default)]
 pub(super) struct Graph {
     pub(super) nodes: Vec<Node>,
@@ -53,7 +56,7 @@ pub(super) struct Node {
     pub(super) is_repeated: bool,
     /// It has `"connect.type": "bytes"`.
     pub(super) is_connect_bytes: bool,
-    /// `title`, `aliases` and `connect.parameters`, which only say what its columns are.
+    /// `title`, `aliases`, `connect.parameters` and [`FORMATS`], which say what its values mean.
     pub(super) annotations: Map<String, Value>,
     /// The steps that looking at all the keywords counts for.
     pub(super) weight: usize,

@@ -30,7 +30,7 @@ pub(super) enum Shape<'a> {
     Object(&'a Node),
     Array(&'a Node),
     Not(ShapeId),
-    Conditional,
+    Conditional(&'a Node),
     Combined(Combinator, Vec<ShapeId>),
 }
 
@@ -71,7 +71,7 @@ impl<'a> Shape<'a> {
             Self::Object(_) => "object",
             Self::Array(_) => "array",
             Self::Not(_) => "not",
-            Self::Conditional => "if",
+            Self::Conditional(_) => "if",
             Self::Combined(combinator, _) => combinator.keyword(),
         }
     }
@@ -118,6 +118,15 @@ impl<'a> Shapes<'a> {
         self.graph.nodes.get(id)
     }
 
+    /// The subschema `id`, or what it refers to if that hides its own keywords.
+    pub(super) fn constraints(&self, id: NodeId) -> &'a Node {
+        let mut node = &self.graph.nodes[id];
+        while let Some(target) = node.target.filter(|_| node.is_only_reference()) {
+            node = &self.graph.nodes[target];
+        }
+        node
+    }
+
     /// As in Confluent's registry, a default behind a `$ref` does not count.
     pub(super) fn has_default(&self, id: NodeId) -> bool {
         self.graph.nodes[id].has_default
@@ -152,7 +161,7 @@ impl<'a> Shapes<'a> {
         }
         parts.extend(node.one("not").map(Shape::Not));
         let is_conditional = ["if", "then", "else"].iter().any(|it| node.one(it).is_some());
-        parts.extend(is_conditional.then_some(Shape::Conditional));
+        parts.extend(is_conditional.then_some(Shape::Conditional(node)));
         let stated = node.types();
         let types = stated.iter().map(|name| Shape::typed(name, node)).collect();
         if !stated.is_empty() {

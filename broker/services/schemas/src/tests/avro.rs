@@ -220,3 +220,38 @@ fn the_text_that_java_prints_has_the_same_normal_form() {
     assert_eq!(avro(&written).normalized(), printed);
     assert_eq!(avro(&written).encode("{}", None).unwrap(), 1.5_f64.to_le_bytes());
 }
+
+#[test]
+fn a_value_keeps_its_meaning() {
+    let of = |ty: &str, name: &str| format!("{{'type':'{ty}','logicalType':'{name}'}}");
+    let decimal = |precision: u8, scale: u8| {
+        of("bytes", "decimal").replace('}', &format!(",'precision':{precision},'scale':{scale}}}"))
+    };
+    let debezium = |name| format!("{{'type':'long','connect.name':'io.debezium.time.{name}'}}");
+    let connect = |scale: i8| {
+        format!(
+            "{{'type':'bytes','connect.name':'org.apache.kafka.connect.data.Decimal',\
+             'connect.parameters':{{'scale':'{scale}'}}}}"
+        )
+    };
+    let (millis, micros) = (of("long", "timestamp-millis"), of("long", "timestamp-micros"));
+    let changed = "LOGICAL_TYPE_CHANGED";
+    assert_verdicts(
+        |text| parse_with(SchemaType::Avro, &text.replace('\'', "\""), &[]),
+        &[
+            (&decimal(12, 4), &decimal(12, 2), changed, changed),
+            (&decimal(14, 2), &decimal(12, 2), "", ""),
+            (&decimal(12, 2), "'string'", changed, changed),
+            (&decimal(12, 2), &of("bytes", "big-decimal"), changed, changed),
+            (&connect(-2), &connect(2), changed, changed),
+            (&connect(2), &decimal(12, 2), "", ""),
+            (&micros, &millis, changed, changed),
+            (&millis, &of("long", "local-timestamp-millis"), changed, changed),
+            (&millis, &of("int", "date"), changed, "TYPE_MISMATCH"),
+            (&of("long", "time-micros"), &of("int", "time-millis"), changed, "TYPE_MISMATCH"),
+            (&debezium("MicroTimestamp"), &debezium("Timestamp"), changed, changed),
+            (&debezium("MicroTimestamp"), &micros, "", ""),
+            (&format!("['double',{micros}]"), &millis, changed, "TYPE_MISMATCH"),
+        ],
+    );
+}

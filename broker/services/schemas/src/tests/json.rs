@@ -315,3 +315,60 @@ fn a_checked_payload_must_be_valid_if_the_schema_can_tell() {
     assert!(schema.decode_checked(b"1", LogicalTypes::All).is_err());
     assert_eq!(json("{'pattern':'(?!a)'}").decode_checked(b"1", LogicalTypes::All).unwrap(), "1");
 }
+
+#[test]
+fn a_keyword_that_cannot_be_compared_may_only_stay_or_go() {
+    let string = |keywords: &str| format!("{{'type':'string',{keywords}}}");
+    let object = |keywords: &str| format!("{{'type':'object',{keywords}}}");
+    let branch = |name: &str, more: &str| {
+        format!("{{'if':{{'$ref':'#/$defs/c'}},'$defs':{{'c':{{'required':['{name}']}}}}{more}}}")
+    };
+    let decimal = |scale: u8| {
+        format!(
+            "{{'type':'number','title':'org.apache.kafka.connect.data.Decimal',\
+             'connect.parameters':{{'scale':'{scale}'}}}}"
+        )
+    };
+    let patterns = |pattern, ty| object(&format!("'patternProperties':{{'{pattern}':{ty}}}"));
+    let (number, integer) = ("{'type':'number'}", "{'type':'integer'}");
+    let (changed, then) = ("KEYWORD_CHANGED", ",'then':false");
+    assert_verdicts(
+        json,
+        &[
+            (&string("'format':'date'"), &string("'format':'date-time'"), changed, changed),
+            ("{'type':'string'}", &string("'format':'date'"), "", changed),
+            (
+                &string("'contentEncoding':'base64'"),
+                &string("'contentEncoding':'base16'"),
+                changed,
+                changed,
+            ),
+            (&branch("a", then), &branch("b", then), changed, changed),
+            (&branch("a", ""), &branch("a", then), "", changed),
+            ("{'if':{'required':['a'],'title':'new'},'then':false}", &branch("a", then), "", ""),
+            ("{'contains':{'const':1}}", "{'contains':{'const':2}}", changed, changed),
+            ("{'type':'object'}", &object("'propertyNames':{'maxLength':1}"), "", changed),
+            (&patterns("^a", number), &patterns("^a", integer), "", "TYPE_NARROWED"),
+            (&patterns("^a", number), &patterns("^b", number), changed, changed),
+            ("{'type':'object'}", &object("'required':['a']"), "", "REQUIRED_ATTRIBUTE_ADDED"),
+            (&decimal(2), &decimal(4), "LOGICAL_TYPE_CHANGED", "LOGICAL_TYPE_CHANGED"),
+        ],
+    );
+    let closed = object("'additionalProperties':false");
+    let extended =
+        object("'additionalProperties':false,'patternProperties':{'^x':{'type':'null'}}");
+    let removed = "PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL";
+    assert_verdicts(json, &[(&extended, &closed, "", removed)]);
+    assert_verdicts(
+        modern,
+        &[
+            (
+                "'type':'string','format':'date'",
+                "'type':'string','format':'time'",
+                changed,
+                changed,
+            ),
+            ("'type':'integer','format':'int64'", "'type':'integer','format':'int32'", "", changed),
+        ],
+    );
+}

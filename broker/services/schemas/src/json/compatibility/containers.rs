@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::content::{Content, ITEM, Member, PROPERTY, Rest};
 use super::{Check, scalars};
-use crate::comparison::Compare;
+use crate::comparison::{Compare, Policy};
 use crate::json::graph::{Node, NodeId};
 use crate::json::shape::Shape;
 
@@ -33,10 +33,42 @@ impl Check<'_> {
         }
         self.required(reader, writer);
         self.dependencies(reader, writer);
+        self.subschemas(&["propertyNames"], reader, writer);
+        self.pattern_properties((reader, r_rest), (writer, w_rest));
+    }
+
+    fn pattern_properties(
+        &mut self,
+        (reader, r_rest): (&Node, Rest),
+        (writer, w_rest): (&Node, Rest),
+    ) {
+        let (readers, writers) = (reader.map("patternProperties"), writer.map("patternProperties"));
+        for (pattern, &w) in writers {
+            let place = format_args!("patternProperties/{pattern}");
+            self.at(place, |check| match readers.get(pattern) {
+                Some(&r) => check.schemas(r, w),
+                None => check.removed(&PROPERTY, r_rest.content(), w),
+            });
+        }
+        // Nothing tells which of the names that a writer may use beyond its list a pattern matches.
+        let writes_only_listed = self.policy == Policy::Lenient
+            || w_rest.content() == Content::Closed && writers.is_empty();
+        for (pattern, &r) in readers.iter().filter(|(name, _)| !writers.contains_key(*name)) {
+            if !writes_only_listed && !matches!(self.reader.get(r).1, Shape::Anything) {
+                return self.changed("patternProperties");
+            }
+            self.patterns.add(pattern, self.comparison.budget());
+            for (name, &w) in writer.map("properties") {
+                if self.spend(1) && self.patterns.matches(pattern, name, self.comparison.budget()) {
+                    self.at(format_args!("properties/{name}"), |check| check.schemas(r, w));
+                }
+            }
+        }
     }
 
     pub(super) fn arrays(&mut self, reader: &Node, writer: &Node) {
         scalars::bounds(self, scalars::ITEMS, reader, writer);
+        self.subschemas(&["contains"], reader, writer);
         let is_unique = |node: &Node| node.scalars.get("uniqueItems").is_some_and(|v| v == true);
         if is_unique(reader) && !is_unique(writer) {
             let cause = format_args!("only the reader requires unique items");
@@ -189,13 +221,12 @@ impl Check<'_> {
         }
     }
 
-    /// As in Confluent's registry, only a property that both list counts here.
+    /// A property that only the reader lists is left to [`Self::added_property`].
     fn required(&mut self, reader: &Node, writer: &Node) {
         for name in reader.required.difference(&writer.required) {
             let listed = reader.map("properties").get(name);
-            if listed.is_some_and(|id| !self.reader.has_default(*id))
-                && writer.map("properties").contains_key(name)
-            {
+            let is_shared = writer.map("properties").contains_key(name);
+            if listed.is_none_or(|id| is_shared && !self.reader.has_default(*id)) {
                 let cause = format_args!("only the reader requires {name}, which has no default");
                 let kind = "REQUIRED_ATTRIBUTE_ADDED";
                 self.at(format_args!("required/{name}"), |check| check.report(kind, cause));

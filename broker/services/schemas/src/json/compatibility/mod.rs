@@ -1,10 +1,12 @@
 //! Whether a reader's JSON Schema accepts what a writer's does, by Confluent's rules.
 //!
 //! The rules compare like with like, keyword by keyword. They neither prove nor refute that one
-//! schema includes the other, but users have shaped their schemas around them.
+//! schema includes the other, but users have shaped their schemas around them. What those rules do
+//! not compare must stay the same.
 
 mod containers;
 mod content;
+mod opaque;
 mod scalars;
 
 use std::collections::BTreeSet;
@@ -60,7 +62,9 @@ impl Check<'_> {
                 check.combinations((*r, r_parts), (*w, w_parts));
             }
             // Kafka Connect changed the type of its decimals.
-            _ if !is_same_kind(reader, writer) && check.is_connect_bytes(r, w) => {}
+            _ if !is_same_kind(reader, writer) && check.is_connect_bytes(r, w) => {
+                check.formats(check.reader.constraints(r), check.writer.constraints(w));
+            }
             (Shape::Combined(_, parts), _) if parts.len() == 1 => check.schemas(parts[0], w),
             (_, Shape::Combined(_, parts)) if parts.len() == 1 => check.schemas(r, parts[0]),
             (Shape::Combined(Combinator::Any | Combinator::One, parts), _)
@@ -89,12 +93,16 @@ impl Check<'_> {
 
     fn plain(&mut self, reader: &Shape<'_>, writer: &Shape<'_>) {
         match (reader, writer) {
-            (Shape::Null, Shape::Null)
-            | (Shape::Boolean, Shape::Boolean)
-            | (Shape::Conditional, Shape::Conditional) => {}
+            (Shape::Null, Shape::Null) | (Shape::Boolean, Shape::Boolean) => {}
+            (Shape::Conditional(r), Shape::Conditional(w)) => {
+                self.subschemas(&["if", "then", "else"], r, w);
+            }
             (Shape::Values(r, _), Shape::Values(w, _))
             | (Shape::Constant(r, _), Shape::Constant(w, _)) => scalars::values(self, r, w),
-            (Shape::String(r), Shape::String(w)) => scalars::strings(self, r, w),
+            (Shape::String(r), Shape::String(w)) => {
+                scalars::strings(self, r, w);
+                self.formats(r, w);
+            }
             (Shape::Number { node: r, is_integer }, Shape::Number { node: w, .. }) => {
                 if *is_integer && reader.label() != writer.label() {
                     let cause = format_args!(
@@ -103,6 +111,7 @@ impl Check<'_> {
                     self.report("TYPE_NARROWED", cause);
                 }
                 scalars::numbers(self, r, w);
+                self.formats(r, w);
             }
             (Shape::Object(r), Shape::Object(w)) => self.objects(r, w),
             (Shape::Array(r), Shape::Array(w)) => self.arrays(r, w),

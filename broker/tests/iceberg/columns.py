@@ -99,6 +99,11 @@ def other_languages(source):
     at = datetime.datetime(1970, 1, 1, 0, 1, tzinfo=datetime.UTC)
     check_rows("Protobuf's second message becomes columns", source, "events", [
         {"id": 2**64 - 1, "name": None, "deltas": [-1, 2], "counts": [("a", 7)], "at": at, "kind": "PLAIN"}])
+    precise = prefix + b"\x2a\x04\x08\x3c\x10\x07"
+    source.send("events", [precise])
+    code, log = source.load("events")
+    check("a timestamp with nanoseconds keeps its record's bytes",
+          code == 0 and [row.get("_kafka_value") for row in source.catalog.rows("shop.events")] == [None, precise], log)
 
     schema = {"type": "object", "properties": {
         "id": {"type": "integer"}, "score": {"oneOf": [{"type": "null"}, {"type": "number"}]},

@@ -160,7 +160,7 @@ impl Semantic {
     }
 }
 
-/// Nanoseconds are dropped, as in Protobuf's `Timestamp`.
+/// Cuts nanoseconds off, which [`Semantic::rounds`] tells.
 fn micros_of(text: &[u8]) -> Option<i64> {
     match str::from_utf8(text).ok()? {
         "infinity" => Some(LAST_MICROS),

@@ -99,33 +99,32 @@ impl RowReader {
     }
 
     /// Reads a payload without its schema id and message indexes.
-    pub fn read<'a>(&'a self, mut payload: &'a [u8]) -> Result<Cell<'a>> {
-        let cell = self.read_next(&mut payload)?;
-        match payload.len() {
-            0 => Ok(cell),
-            extra => Err(invalid!("the payload has {extra} bytes after its value")),
-        }
+    pub fn read<'a>(&'a self, payload: &'a [u8]) -> Result<Cell<'a>> {
+        Ok(self.read_with_loss(payload)?.0)
     }
 
-    /// Like [`Self::read`], and also returns whether JSON with a schema has something that no cell
-    /// keeps, such as more digits than a `double` holds.
-    pub fn read_with_loss<'a>(&'a self, payload: &'a [u8]) -> Result<(Cell<'a>, bool)> {
-        match &self.plan {
-            Plan::Json(plan, source) => json::read::read(plan, payload, *source),
-            Plan::Avro(..) | Plan::Protobuf(_) => Ok((self.read(payload)?, false)),
+    /// Like [`Self::read`], and also returns whether a payload with a schema has something that no
+    /// cell keeps, such as more digits than a `double` holds, or the nanoseconds of a time.
+    pub fn read_with_loss<'a>(&'a self, mut payload: &'a [u8]) -> Result<(Cell<'a>, bool)> {
+        let read = self.next_with_loss(&mut payload)?;
+        match payload.len() {
+            0 => Ok(read),
+            extra => Err(invalid!("the payload has {extra} bytes after its value")),
         }
     }
 
     /// Reads one value from the start of `input`. Only an Avro value can end before its input.
     pub fn read_next<'a>(&'a self, input: &mut &'a [u8]) -> Result<Cell<'a>> {
+        Ok(self.next_with_loss(input)?.0)
+    }
+
+    fn next_with_loss<'a>(&'a self, input: &mut &'a [u8]) -> Result<(Cell<'a>, bool)> {
         match &self.plan {
             Plan::Avro(plan, schema) => match &schema.compiled {
                 Compiled::Avro(avro) => avro::cells::read(avro, plan, input),
                 _ => unreachable!("the plan was made for this schema"),
             },
-            Plan::Json(plan, source) => {
-                Ok(json::read::read(plan, std::mem::take(input), *source)?.0)
-            }
+            Plan::Json(plan, source) => json::read::read(plan, std::mem::take(input), *source),
             Plan::Protobuf(plan) => {
                 contained(|| protobuf::cells::read(plan, std::mem::take(input)))
             }

@@ -187,18 +187,23 @@ impl Planner<'_> {
     }
 }
 
-/// Reads one value from the start of `input`.
-pub(crate) fn read<'a>(avro: &Avro, plan: &'a Plan, input: &mut &'a [u8]) -> Result<Cell<'a>> {
-    let mut reader = Reader { avro, input, cells: CellCount::default() };
+/// Reads one value from the start of `input`. Also returns whether a cell lacks digits of a time.
+pub(crate) fn read<'a>(
+    avro: &Avro,
+    plan: &'a Plan,
+    input: &mut &'a [u8],
+) -> Result<(Cell<'a>, bool)> {
+    let mut reader = Reader { avro, input, cells: CellCount::default(), is_lossy: false };
     let cell = reader.value(plan)?;
     *input = reader.input;
-    Ok(cell)
+    Ok((cell, reader.is_lossy))
 }
 
 struct Reader<'s, 'a> {
     avro: &'s Avro,
     input: &'a [u8],
     cells: CellCount,
+    is_lossy: bool,
 }
 
 impl<'a> Reader<'_, 'a> {
@@ -225,7 +230,11 @@ impl<'a> Reader<'_, 'a> {
             }
             Plan::Decimal(bytes, bound) => Cell::Decimal(decimal(self.bytes(bytes)?, *bound)?),
             Plan::UuidText => Cell::Bytes(Cow::Owned(logical::uuid(self.bytes(&Plan::Bytes)?)?)),
-            Plan::Semantic(plan, semantic) => semantic.apply(&self.value(plan)?)?,
+            Plan::Semantic(plan, semantic) => {
+                let underlying = self.value(plan)?;
+                self.is_lossy |= semantic.rounds(&underlying);
+                semantic.apply(&underlying)?
+            }
             Plan::Record(fields) => self.record(fields)?,
             Plan::Array(items) => self.blocks(items, false)?,
             Plan::Map(values) => self.blocks(values, true)?,

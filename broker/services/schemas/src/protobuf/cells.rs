@@ -133,30 +133,36 @@ fn primitive(kind: &Kind) -> Option<Primitive> {
     })
 }
 
-pub(crate) fn read(plan: &Plan, payload: &[u8]) -> Result<Cell<'static>> {
+/// Also returns whether a cell lacks digits of a time.
+pub(crate) fn read(plan: &Plan, payload: &[u8]) -> Result<(Cell<'static>, bool)> {
     let message = DynamicMessage::decode(plan.message.clone(), payload);
-    of_message(&message.map_err(SchemaError::new)?, &plan.shape, &mut CellCount::default())
+    let mut tally = Tally::default();
+    let cell = of_message(&message.map_err(SchemaError::new)?, &plan.shape, &mut tally)?;
+    Ok((cell, tally.is_lossy))
 }
 
-fn of_message(
-    message: &DynamicMessage,
-    shape: &Shape,
-    count: &mut CellCount,
-) -> Result<Cell<'static>> {
+/// What is known of the cells of one record so far.
+#[derive(Default)]
+struct Tally {
+    cells: CellCount,
+    is_lossy: bool,
+}
+
+fn of_message(message: &DynamicMessage, shape: &Shape, tally: &mut Tally) -> Result<Cell<'static>> {
     match shape {
         Shape::Struct(fields) => {
-            count.add(fields.len())?;
+            tally.cells.add(fields.len())?;
             let cell = |(field, shape): &(FieldDescriptor, Shape)| {
                 if field.supports_presence() && !message.has_field(field) {
                     return Ok(Cell::Null);
                 }
-                of_value(&message.get_field(field), field, shape, count)
+                of_value(&message.get_field(field), field, shape, tally)
             };
             fields.iter().map(cell).collect::<Result<_>>().map(Cell::Items)
         }
-        Shape::Semantic(shape, semantic) => semantic.apply(&of_message(message, shape, count)?),
-        Shape::Timestamp => timestamp(message),
-        Shape::Wrapper(field) => of_value(&message.get_field(field), field, &Shape::Scalar, count),
+        Shape::Semantic(shape, semantic) => semantic.apply(&of_message(message, shape, tally)?),
+        Shape::Timestamp => timestamp(message, tally),
+        Shape::Wrapper(field) => of_value(&message.get_field(field), field, &Shape::Scalar, tally),
         Shape::Present => Ok(Cell::empty_record()),
         Shape::Json | Shape::Scalar => {
             let mut out = Output::new(MAX_PAYLOAD_BYTES);
@@ -166,9 +172,10 @@ fn of_message(
     }
 }
 
-fn timestamp(message: &DynamicMessage) -> Result<Cell<'static>> {
+fn timestamp(message: &DynamicMessage, tally: &mut Tally) -> Result<Cell<'static>> {
     let seconds = message.get_field_by_number(1).and_then(|value| value.as_i64()).unwrap_or(0);
     let nanos = message.get_field_by_number(2).and_then(|value| value.as_i32()).unwrap_or(0);
+    tally.is_lossy |= nanos % 1000 != 0;
     let micros = i128::from(seconds) * 1_000_000 + i128::from(nanos.div_euclid(1000));
     let micros = micros.try_into().map_err(|_| invalid!("{seconds} s is not a valid timestamp"))?;
     Ok(Cell::Long(micros))
@@ -178,7 +185,7 @@ fn of_value(
     value: &Value,
     field: &FieldDescriptor,
     shape: &Shape,
-    count: &mut CellCount,
+    tally: &mut Tally,
 ) -> Result<Cell<'static>> {
     Ok(match value {
         Value::Bool(value) => Cell::Boolean(*value),
@@ -194,22 +201,22 @@ fn of_value(
             let known = field.kind().as_enum().and_then(|choices| choices.get_value(*number));
             Cell::text(known.map_or_else(|| number.to_string(), |known| known.name().to_owned()))
         }
-        Value::Message(message) => of_message(message, shape, count)?,
+        Value::Message(message) => of_message(message, shape, tally)?,
         Value::List(items) => {
-            count.add(items.len())?;
-            let items = items.iter().map(|item| of_value(item, field, shape, count));
+            tally.cells.add(items.len())?;
+            let items = items.iter().map(|item| of_value(item, field, shape, tally));
             Cell::Items(items.collect::<Result<_>>()?)
         }
         Value::Map(entries) => {
-            count.add(entries.len())?;
+            tally.cells.add(entries.len())?;
             let values = field.kind().as_message().map(MessageDescriptor::map_entry_value_field);
             let values = values.expect("a map has entries");
             // The library's order is random.
             let (mut entries, mut cells) = (Vec::from_iter(entries), Vec::new());
             entries.sort_unstable_by_key(|(key, _)| *key);
             for (key, value) in entries {
-                cells.push(of_value(&key.clone().into(), field, &Shape::Scalar, count)?);
-                cells.push(of_value(value, &values, shape, count)?);
+                cells.push(of_value(&key.clone().into(), field, &Shape::Scalar, tally)?);
+                cells.push(of_value(value, &values, shape, tally)?);
             }
             Cell::Items(cells)
         }

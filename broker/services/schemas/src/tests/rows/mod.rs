@@ -69,3 +69,21 @@ fn any_record_can_be_rebuilt_from_the_columns_of_its_json_schema() {
         of_json_schema(&generate::json_schema(&ColumnType::Struct(columns)).to_string())
     });
 }
+
+#[test]
+fn nanoseconds_that_a_column_lacks_count_as_a_loss() {
+    let avro = r#"{"type": "record", "name": "R", "fields": [{"name": "at",
+        "type": {"type": "string", "connect.name": "io.debezium.time.ZonedTimestamp"}}]}"#;
+    let protobuf = r#"syntax = "proto3"; import "google/protobuf/timestamp.proto";
+        message R { google.protobuf.Timestamp at = 1; }"#;
+    for (language, text) in [(SchemaType::Avro, avro), (SchemaType::Protobuf, protobuf)] {
+        let schema = std::sync::Arc::new(Schema::parse(language, text, &[]).unwrap());
+        for (fraction, is_lossy) in [("123456+01:00", false), ("123456789Z", true)] {
+            let json = format!(r#"{{"at": "2026-05-01T12:00:00.{fraction}"}}"#);
+            let payload = schema.encode(&json, None).unwrap();
+            let (indexes, payload) = schema.split_indexes(&payload).unwrap();
+            let reader = RowReader::with_mapping(schema.clone(), indexes, Mapping::Second).unwrap();
+            assert_eq!(reader.read_with_loss(payload).unwrap().1, is_lossy, "{language} {json}");
+        }
+    }
+}

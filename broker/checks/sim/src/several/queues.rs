@@ -10,13 +10,14 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_batch::{BatchBuilder, BatchFields, Codec, Header, TimestampMs};
+use ringlane::config::DEAD_LETTERS_TOPIC;
+use ringlane_batch::{BatchBuilder, BatchFields, Codec, Header, Record, TimestampMs};
 use ringlane_client::groups::{self, GroupType};
 use ringlane_client::{Admin, ConfigChange};
 use ringlane_reactor::{Queue, Rng};
 
 use super::Brokers;
-use crate::client::{Acks, Client, ProduceSpec, TopicSpec};
+use crate::client::{Acks, Client, Isolation, ProduceSpec, TopicDescription, TopicSpec};
 use crate::workload::{Work, create_topic_with, pause, retry_after};
 use ledger::Ledger;
 
@@ -128,8 +129,10 @@ impl Queues {
         let drained = self.drained.borrow().clone();
         for (topic, end) in drained {
             let (library, dead) = (client.library().await, read_all(client, DEAD_LETTERS).await);
-            for value in &read_all(client, &topic).await[..end as usize] {
-                self.ledger.borrow().check_settled(value, dead.contains(value));
+            let referred = read_references(client, &topic).await;
+            for (offset, value) in (0..end).zip(&read_all(client, &topic).await) {
+                let has_letter = dead.contains(value) || referred.contains(&offset.to_string());
+                self.ledger.borrow().check_settled(value, has_letter);
             }
             let mut start = None;
             for _ in 0..20 {
@@ -148,16 +151,16 @@ fn draw_settings(rng: &mut Rng) -> Vec<&'static str> {
     let always = [
         "share.record.lock.duration.ms=2000",
         "share.delivery.count.limit=10",
-        "errors.deadletterqueue.topic.name=dlq.queue",
         "errors.deadletterqueue.copy.record.enable=true",
         "ringlane.share.retry.backoff.max.ms=400",
     ];
     let sometimes = [
         EARLIEST,
-        "share.isolation.level=read_committed",
+        "share.isolation.level=read_uncommitted",
         "ringlane.share.retry.backoff.ms=50",
         "ringlane.share.delay.max.ms=10000",
         "ringlane.share.topic.priority=queue-high",
+        "errors.deadletterqueue.topic.name=dlq.queue",
     ];
     always.into_iter().chain(sometimes.into_iter().filter(|_| rng.one_in(2))).collect()
 }
@@ -191,6 +194,35 @@ async fn produce(work: &Work, client: &mut Client, rng: &mut Rng, ledger: &RefCe
 async fn start_offset(library: &ringlane_client::Client, topic: &str) -> Option<i64> {
     let offsets = groups::offsets(library, GROUP, GroupType::Share).await.ok()?;
     offsets.iter().find(|found| found.topic == topic).map(|found| found.offset)
+}
+
+/// Returns the offsets of `topic` that have a letter in the default dead-letter topic.
+async fn read_references(client: &mut Client, topic: &str) -> Vec<String> {
+    let (mut offsets, mut next) = (Vec::new(), 0);
+    loop {
+        let exists =
+            |all: Vec<TopicDescription>| all.iter().any(|it| it.name == DEAD_LETTERS_TOPIC);
+        if matches!(client.topics().await.map(exists), Ok(false)) {
+            return offsets;
+        }
+        let from = next;
+        let visit = |record: Record<'_>| {
+            let header = |key: &str| {
+                let found = record.headers.clone().find(|it| it.key == key.as_bytes());
+                found.and_then(|it| it.value).unwrap_or_default().escape_ascii().to_string()
+            };
+            assert_eq!(record.value, None, "queues: a letter of all groups shows a value");
+            let offset = header("__dlq.errors.offset");
+            offsets.extend((header("__dlq.errors.topic") == topic).then_some(offset));
+            next = record.offset.0 + 1;
+        };
+        let place = (DEAD_LETTERS_TOPIC, 0);
+        match client.fetch_each(Isolation::ReadUncommitted, place, from, 0, visit).await {
+            Ok(_) if next == from => return offsets,
+            Ok(_) => {}
+            Err(failure) => retry_after(client, &failure, "reading dead letters").await,
+        }
+    }
 }
 
 /// Returns the values of a topic's first partition.

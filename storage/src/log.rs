@@ -265,9 +265,9 @@ impl Log {
     }
 
     /// Returns whether `batch` gets [`AppendError::OutOfOrderSequence`] because its producer uses
-    /// the sequences of an aborted transaction again. It needs a new epoch.
-    pub fn has_reused_sequence(&self, batch: &BatchView<'_>) -> bool {
-        self.0.state.borrow().producers.has_reused_sequence(batch)
+    /// the sequences of an aborted transaction again. Its later batches may need a new epoch.
+    pub fn refuse_reused_sequence(&self, batch: &BatchView<'_>) -> bool {
+        self.0.state.borrow_mut().producers.refuse_reused_sequence(batch)
     }
 
     /// Returns the settings in force.

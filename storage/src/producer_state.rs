@@ -47,6 +47,10 @@ impl SeenBatch {
         Sequence((if first < 0 { first + i64::from(i32::MAX) + 1 } else { first }) as i32)
     }
 
+    fn contradicts(&self, batch: &BatchView<'_>) -> bool {
+        self.checksum.is_some_and(|checksum| checksum.contradicts(batch))
+    }
+
     fn has_sequences_of(&self, batch: &BatchView<'_>) -> bool {
         self.first_sequence() == batch.base_sequence()
             && self.last_sequence == batch.last_sequence()
@@ -62,6 +66,9 @@ pub(crate) enum SequenceReuse {
     /// A transaction was aborted since then, by a marker with this timestamp. It is `NONE` if the
     /// outcome of the last transaction is unknown, as snapshots do not have it.
     PossibleSince(TimestampMs),
+    /// This leader has seen two different batches with the same sequences. Any further batch of the
+    /// epoch may be a delayed one of the aborted transaction.
+    Proven,
 }
 
 /// One producer.
@@ -120,21 +127,32 @@ impl Producer {
     /// Returns whether `batch` may hold new records under sequences that the log has already. No
     /// true retry needs a success once its transaction has been aborted.
     fn has_reused_sequence(&self, batch: &BatchView<'_>) -> bool {
-        let SequenceReuse::PossibleSince(aborted_at) = self.sequence_reuse else { return false };
+        let aborted_at = match self.sequence_reuse {
+            SequenceReuse::Impossible => return false,
+            SequenceReuse::PossibleSince(aborted_at) => aborted_at,
+            SequenceReuse::Proven => {
+                return batch.is_transactional() && batch.producer_epoch() == self.epoch;
+            }
+        };
         let (first, last) = (batch.base_sequence(), self.last_sequence());
         let goes_back = first != Sequence::NONE && last != Sequence::NONE && !first.is_after(last);
         if !batch.is_transactional() || batch.producer_epoch() != self.epoch || !goes_back {
             return false;
         }
         let is_original = |seen: SeenBatch| {
-            let is_open = self.transaction_start.is_some_and(|start| start <= seen.last_offset);
             // A delayed batch of the aborted transaction can land in the next one. Other
             // timestamps alone prove nothing, because some clients renew them in a retry.
             let was_delayed =
                 seen.max_timestamp < aborted_at && seen.max_timestamp != batch.max_timestamp();
-            is_open && !was_delayed
+            !was_delayed && !seen.contradicts(batch)
         };
-        !find_duplicate(self, batch).is_some_and(is_original)
+        !self.open_duplicate(batch).is_some_and(is_original)
+    }
+
+    /// Returns the batch of the open transaction that has the sequences of `batch`.
+    fn open_duplicate(&self, batch: &BatchView<'_>) -> Option<SeenBatch> {
+        let start = self.transaction_start?;
+        find_duplicate(self, batch).filter(|seen| start <= seen.last_offset)
     }
 
     /// Notes the marker in `batch`, before the transaction that it ends is forgotten.
@@ -143,6 +161,9 @@ impl Producer {
         let marker = EndMarker::decode(batch).ok();
         if let Some(marker) = marker {
             self.coordinator_epoch = marker.coordinator_epoch;
+        }
+        if self.sequence_reuse == SequenceReuse::Proven {
+            return;
         }
         if !marker.is_some_and(|marker| marker.committed) && !has_bumped_epoch {
             self.sequence_reuse = SequenceReuse::PossibleSince(batch.max_timestamp());
@@ -243,9 +264,21 @@ impl ProducerState {
     }
 
     /// Returns whether `batch` is out of order because it goes back into an aborted transaction.
-    pub(crate) fn has_reused_sequence(&self, batch: &BatchView<'_>) -> bool {
+    fn has_reused_sequence(&self, batch: &BatchView<'_>) -> bool {
         let producer = self.producers.get(&batch.producer_id());
         producer.is_some_and(|producer| producer.has_reused_sequence(batch))
+    }
+
+    /// Like [`Self::has_reused_sequence`], for a batch that is being refused. If the open
+    /// transaction has other records under its sequences, the rest of the epoch is refused too.
+    pub(crate) fn refuse_reused_sequence(&mut self, batch: &BatchView<'_>) -> bool {
+        let is_reused = self.has_reused_sequence(batch);
+        if let Some(producer) = self.producers.get_mut(&batch.producer_id()).filter(|_| is_reused)
+            && producer.open_duplicate(batch).is_some_and(|seen| seen.contradicts(batch))
+        {
+            producer.sequence_reuse = SequenceReuse::Proven;
+        }
+        is_reused
     }
 
     /// Returns why the transactional `batch` of `producer` must not begin a transaction. `None` if
@@ -336,6 +369,11 @@ impl ProducerState {
                 transactions.begin(batch.base_offset(), id);
             }
         }
+        // Each marker of KIP-890 has a new epoch, so those producers never pay for the second CRC.
+        let may_reuse = match producer.sequence_reuse {
+            SequenceReuse::PossibleSince(aborted_at) => aborted_at != TimestampMs::NONE,
+            SequenceReuse::Impossible | SequenceReuse::Proven => false,
+        };
         if producer.batches.len() == BATCHES_MAX {
             producer.batches.pop_front();
         }
@@ -348,7 +386,7 @@ impl ProducerState {
             last_offset: batch.last_offset(),
             offset_delta: batch.last_offset_delta(),
             max_timestamp: batch.max_timestamp(),
-            checksum: Some(Checksum::of(batch)),
+            checksum: Some(Checksum::of(batch, may_reuse)),
         });
         assert!(producer.batches.len() <= BATCHES_MAX, "a producer's memory is bounded");
     }

@@ -558,8 +558,8 @@ impl Partition {
     }
 
     /// Returns whether `batch` is out of order because it goes back into an aborted transaction.
-    pub(crate) fn has_reused_sequence(&self, batch: &BatchView<'_>) -> bool {
-        self.log.has_reused_sequence(batch)
+    pub(crate) fn refuse_reused_sequence(&self, batch: &BatchView<'_>) -> bool {
+        self.log.refuse_reused_sequence(batch)
     }
 
     /// Returns the entry of `log.dirs` that holds this replica.

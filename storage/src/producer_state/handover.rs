@@ -27,11 +27,19 @@ const DISTANCE_MAX: i64 = 1 << 30;
 pub(crate) struct Checksum {
     crc: u32,
     attributes: i16,
+    /// The CRC of the records alone. It is computed only while sequences may be reused.
+    records: Option<u32>,
 }
 
 impl Checksum {
-    pub(super) fn of(batch: &BatchView<'_>) -> Self {
-        Self { crc: batch.stored_crc(), attributes: batch.attributes() }
+    pub(super) fn of(batch: &BatchView<'_>, with_records: bool) -> Self {
+        let records = with_records.then(|| crc32c::crc32c(batch.payload()));
+        Self { crc: batch.stored_crc(), attributes: batch.attributes(), records }
+    }
+
+    /// Returns whether `batch` is known to have other records, whatever its timestamps are.
+    pub(super) fn contradicts(self, batch: &BatchView<'_>) -> bool {
+        self.records.is_some_and(|crc| crc != crc32c::crc32c(batch.payload()))
     }
 }
 
@@ -40,7 +48,7 @@ impl SeenBatch {
     /// replaced the largest timestamp and its type. The first timestamp is the client's, and tells
     /// a retry from a later record with the same value.
     fn has_records_of(&self, batch: &BatchView<'_>) -> bool {
-        let Some(Checksum { crc, attributes }) = self.checksum else {
+        let Some(Checksum { crc, attributes, .. }) = self.checksum else {
             return self.max_timestamp == batch.max_timestamp();
         };
         let mut header = [0; BatchHeader::LEN];

@@ -263,6 +263,26 @@ fn a_batch_that_was_delayed_past_its_abort_is_not_the_original_of_the_next() {
     assert!(!is_refused_as_reused(&state, &records(1..2, 1200)), "a retry with a new timestamp");
 }
 
+/// Either of the first two batches may be the delayed one, and so may the third.
+#[test]
+fn other_records_under_the_same_sequences_end_the_epoch_whatever_their_timestamps() {
+    let other = |sequence| {
+        let mut builder = BatchBuilder::new(Codec::None);
+        builder.append(TimestampMs(1100), None, Some(b"other"), &[]);
+        let producer = Some((ProducerId(ID), ProducerEpoch(0), Sequence(sequence)));
+        builder.finish(&BatchFields { producer, is_transactional: true, ..BatchFields::default() })
+    };
+    let mut state = ProducerState::default();
+    end(&mut state, 0, 3, 10);
+    state.observe(&view(&records(0..1, 1100)), 1000);
+    assert!(is_refused_as_reused(&state, &other(0)) && !is_refused_as_reused(&state, &other(1)));
+    assert!(state.refuse_reused_sequence(&view(&other(0))));
+    commit(&mut state, 21);
+    assert!(is_refused_as_reused(&state, &other(1)));
+    let guard = guard(verify(&mut state, 1, 0, V1));
+    assert_eq!(judge(&state, 1, 0, guard), Verdict::Next);
+}
+
 #[test]
 fn a_late_copy_does_not_hold_up_the_next_transaction() {
     let mut state = ProducerState::default();

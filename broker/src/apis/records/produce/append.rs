@@ -338,7 +338,7 @@ fn appended(
         // A retry waits for its original, which may not be durable yet.
         Err(AppendError::Duplicate(original)) => original,
         Err(AppendError::OutOfOrderSequence { .. })
-            if partition.has_reused_sequence(&parse(work)?) =>
+            if partition.refuse_reused_sequence(&parse(work)?) =>
         {
             return Err(reused_sequence_error());
         }

@@ -43,7 +43,7 @@ impl Fetched {
     /// Takes the whole batches of `records`, which were asked for from offset `from` on. `None` when there are none.
     ///
     /// # Errors
-    /// `Data` when they are none, or damaged where `check_crcs` asks.
+    /// `Data` when no intact batch precedes a damaged one. CRCs count only with `check_crcs`.
     pub(super) fn new(
         (topic, topic_id): (&Rc<str>, Uuid),
         partition: i32,
@@ -51,25 +51,38 @@ impl Fetched {
         (records, from, aborted): (Bytes, i64, AbortedTransactions),
         Checks { check_crcs, decompressed_bytes_max }: Checks,
     ) -> Result<Option<Self>, Error> {
-        let mut next_offset = from;
-        let mut whole_bytes = 0;
+        // The next offset and the length of the intact batches, with and without the last one.
+        let (mut intact, mut before_last) = ((from, 0), (from, 0));
+        let (mut last_offset, mut damage) = (None, None);
         for batch in batches(&records) {
             let batch = match batch {
                 Ok(batch) => batch,
                 // A fetch is cut at its byte limit, not at a batch's end (KIP-74).
-                Err(BatchError::Truncated { .. }) if whole_bytes > 0 => break,
-                Err(error) => return Err(damaged(topic, partition, &error)),
+                Err(BatchError::Truncated { .. }) if intact.1 > 0 => break,
+                Err(error) => {
+                    damage = Some(error.to_string());
+                    break;
+                }
             };
+            let at = batch.base_offset();
             if check_crcs && !batch.crc_is_valid() {
-                let at = batch.base_offset();
-                return Err(damaged(
-                    topic,
-                    partition,
-                    &format!("the batch at offset {at} has a wrong CRC"),
-                ));
+                damage = Some(format!("the batch at offset {at} has a wrong CRC"));
+                break;
             }
-            whole_bytes += batch.len();
-            next_offset = next_offset.max(batch.last_offset().0.saturating_add(1));
+            // The CRC does not cover the offset, and either of the two batches may have the wrong one.
+            if let Some(last) = last_offset.replace(batch.last_offset()).filter(|last| at <= *last)
+            {
+                (intact, damage) =
+                    (before_last, Some(format!("offset {at} follows offset {last}")));
+                break;
+            }
+            let end = batch.last_offset().0.saturating_add(1);
+            (before_last, intact) = (intact, (intact.0.max(end), intact.1 + batch.len()));
+        }
+        let (next_offset, whole_bytes) = intact;
+        // The records before the damage come first. The next fetch meets it again.
+        if let Some(damage) = damage.filter(|_| next_offset == from) {
+            return Err(damaged(topic, partition, &damage));
         }
         if next_offset == from {
             return Ok(None);
@@ -161,4 +174,26 @@ impl Fetched {
 
 fn damaged(topic: &str, partition: i32, reason: &impl ToString) -> Error {
     Error::Data { place: format!("{topic}-{partition}"), reason: reason.to_string() }
+}
+
+#[test]
+fn the_intact_batches_before_damage_come_first() {
+    use ringlane_batch::{BatchBuilder, BatchFields, Codec, Offset, TimestampMs};
+    let batch = |offset| {
+        let mut builder = BatchBuilder::new(Codec::None);
+        builder.append(TimestampMs(1), None, Some(b"v"), &[]);
+        builder.finish(&BatchFields { base_offset: Offset(offset), ..Default::default() }).to_vec()
+    };
+    let next_offset = |all: &[Vec<u8>], from| {
+        let records = (all.concat().into(), from, super::aborted::in_order(None));
+        let checks = Checks { check_crcs: true, decompressed_bytes_max: 100 };
+        let fetched = Fetched::new((&"t".into(), Uuid::ZERO), 0, 9, records, checks);
+        fetched.ok().flatten().map(|fetched| fetched.next_offset)
+    };
+    let mut wrong_crc = batch(1);
+    wrong_crc[30] ^= 1;
+    for damaged in [wrong_crc, batch(7)] {
+        let all = [batch(0), damaged, batch(2)];
+        assert_eq!([next_offset(&all, 0), next_offset(&all[1..], 1)], [Some(1), None]);
+    }
 }

@@ -70,10 +70,10 @@ impl Lines {
             self.pipe = Pipe::new(&self.stdout);
         }
         let bytes = Rc::new(std::mem::take(&mut self.buffer));
-        let mut len = 0;
+        let (mut len, mut offered) = (0, 0);
         let write = async {
             match &self.pipe {
-                Some(pipe) => self.hand_over(pipe, &bytes, &mut len).await,
+                Some(pipe) => self.hand_over(pipe, &bytes, (&mut len, &mut offered)).await,
                 None => self.write(&bytes, &mut len).await,
             }
         };
@@ -81,6 +81,10 @@ impl Lines {
             Either::First(outcome) => outcome,
             Either::Second(()) => Err(io::ErrorKind::BrokenPipe.into()),
         };
+        // The signal may come before the news that the reader has taken the last line.
+        if self.pipe.as_ref().is_some_and(Pipe::is_empty) {
+            len = offered;
+        }
         if arrives
             && len > 0
             && let Err(error) = self.sync().await
@@ -108,12 +112,19 @@ impl Lines {
 
     /// Writes each line once the one before it was read, and advances `len` over those that were.
     /// A reader such as `head` takes all that a pipe holds, and discards what it does not need.
-    async fn hand_over(&self, pipe: &Pipe, bytes: &[u8], len: &mut usize) -> io::Result<()> {
+    /// `offered` includes the line in the pipe.
+    async fn hand_over(
+        &self,
+        pipe: &Pipe,
+        bytes: &[u8],
+        (len, offered): (&mut usize, &mut usize),
+    ) -> io::Result<()> {
         for &end in &self.ends {
             for line in bytes[*len..end].split_inclusive(|byte| *byte == b'\n') {
                 self.write(&Rc::new(line.to_vec()), &mut 0).await?;
+                *offered += line.len();
                 pipe.drained(&self.reactor).await?;
-                *len += line.len();
+                *len = *offered;
             }
         }
         Ok(())

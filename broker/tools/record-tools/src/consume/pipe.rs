@@ -28,6 +28,10 @@ impl Pipe {
         let _ = self.file.set_pipe_capacity(1);
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.file.unread().is_ok_and(|unread| unread.bytes == 0)
+    }
+
     /// Waits until the pipe is empty. `BrokenPipe` means that its reader has left something in it.
     pub(super) async fn drained(&self, reactor: &Reactor) -> io::Result<()> {
         let mut backoff = Backoff::new(Duration::from_millis(1), PAUSE_MAX);

@@ -160,6 +160,8 @@ fn an_election_keeps_a_distant_replica_in_the_isr() {
     network::set_round_trip(&mut brokers, distant, Duration::from_millis(150));
     reassign(&mut brokers, leader, vec![other, leader, distant]);
     elect_preferred(&mut brokers, leader);
+    // The response shows only that the old leader has applied the election.
+    assert!((0..100).any(|_| leader_known_to(&mut brokers, other) == Some(other)));
     for _ in 0..50 {
         longest_pause(&mut brokers, other, Duration::from_millis(1));
         assert_eq!(in_sync_at(&mut brokers, other), 3);

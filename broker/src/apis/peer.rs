@@ -59,6 +59,8 @@ pub(crate) struct Peer {
     pub(super) fetch_plan: RefCell<KeptPlan>,
     /// One of its batches had no leader here. Its later ones may be ahead of the retry.
     pub(super) has_refused_batch: Cell<bool>,
+    /// Whether a fetch has been served from a file.
+    pub(super) has_got_span: Cell<bool>,
     /// The producer id and epoch of the last commit that it was told to repeat.
     pub(super) early_commit: Cell<Option<(i64, i16)>>,
     /// The lists of its last produces, for the next ones.
@@ -185,6 +187,7 @@ impl Peer {
             paused_until: Cell::default(),
             has_stale_metadata: Cell::default(),
             has_refused_batch: Cell::default(),
+            has_got_span: Cell::default(),
             early_commit: Cell::default(),
             over_quota_until: Cell::default(),
             meter: RefCell::default(),

@@ -14,9 +14,12 @@ use crate::partition::Batches;
 pub(super) struct Spans(VecDeque<Box<SpanReader>>);
 
 impl Spans {
-    /// Has the broker check every batch, unless the client does.
+    /// Has the broker check every batch, unless the client does. A client that has found damage
+    /// comes back for it on a new connection, where the broker must find it too to repair it.
     pub(super) fn check_for(&mut self, request: &Request) {
-        if !self.is_empty() && !request.peer.software.borrow().checks_crc() {
+        let peer = &request.peer;
+        let is_trusted = || peer.has_got_span.replace(true) && peer.software.borrow().checks_crc();
+        if !self.is_empty() && !is_trusted() {
             self.0.iter_mut().for_each(|span| span.distrust_cache());
         }
     }

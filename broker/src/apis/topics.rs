@@ -9,6 +9,7 @@ use ringlane_reactor::ShardId;
 use ringlane_wire::{ErrorCode, Uuid};
 
 use super::Request;
+use crate::config::DEAD_LETTERS_TOPIC;
 use crate::coordinator::internal_topic;
 use crate::partition::{Partition, PartitionHandle, PartitionKey};
 use crate::security::{Operation, Resource};
@@ -17,6 +18,11 @@ use crate::shard::Shard;
 /// Whether clients may not write to it.
 pub(super) fn is_internal(topic: &str) -> bool {
     internal_topic(topic).is_some()
+}
+
+/// Returns whether pattern subscriptions should leave it out.
+pub(super) fn is_reported_as_internal(topic: &str) -> bool {
+    is_internal(topic) || topic == DEAD_LETTERS_TOPIC
 }
 
 /// The topic of that id, where the version carries ids, else of that name.

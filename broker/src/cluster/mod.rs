@@ -276,6 +276,29 @@ pub(crate) async fn catch_up(shard: &Rc<Shard>) -> Result<(), ControllerUnavaila
     submit(shard, NO_CHANGE).await.map(drop)
 }
 
+/// Like [`catch_up`], for requests that any client can send. Each is a write to the metadata log,
+/// so the requests of a shard share one at each interval. Returns whether it has succeeded.
+pub(crate) async fn catch_up_with_others(shard: &Rc<Shard>) -> bool {
+    const INTERVAL: Duration = Duration::from_millis(100);
+    let (last, asked_at) = (&shard.cluster.catch_up, shard.reactor.now());
+    loop {
+        let now = shard.reactor.now();
+        match last.get() {
+            Some((began, true)) if began > asked_at => return true,
+            Some((began, _)) if now < began + INTERVAL => shard.reactor.sleep(INTERVAL / 10).await,
+            _ if now > asked_at + SETTINGS_TIMEOUT => return false,
+            _ => {
+                last.set(Some((now, false)));
+                let has_succeeded = catch_up(shard).await.is_ok();
+                if last.get() == Some((now, false)) {
+                    last.set(Some((now, has_succeeded)));
+                }
+                return has_succeeded;
+            }
+        }
+    }
+}
+
 /// Waits for the latest settings, before a step that cannot be undone. Returns whether this broker
 /// has them, or the controllers are down: then no setting changes, and the broker must go on.
 pub(crate) async fn confirm_settings(shard: &Rc<Shard>) -> bool {

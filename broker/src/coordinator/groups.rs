@@ -45,9 +45,11 @@ impl Coordinators<Groups> {
         let view = LazyCell::new(view);
         for coordinator in self.all() {
             coordinator.settings.borrow_mut().1 = Arc::clone(&view);
-            if let Some(groups) = coordinator.core.borrow_mut().as_mut() {
+            // Without groups it is loading, or has just resigned.
+            let _ = coordinator.with(|groups, now| {
                 groups.set_metadata(Arc::clone(&view));
-            }
+                (groups.give_origins(now), Effects::default())
+            });
         }
     }
 

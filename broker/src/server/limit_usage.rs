@@ -23,7 +23,6 @@ struct Limit {
     used: fn(&Shard) -> usize,
 }
 
-const NO_COORDINATOR: &str = "new ones get COORDINATOR_NOT_AVAILABLE";
 const GROUP_FULL: &str = "new ones get GROUP_MAX_SIZE_REACHED";
 const METRICS_DROPPED: &str = "the least recently pushed metrics are dropped";
 
@@ -31,7 +30,7 @@ const LIMITS: &[Limit] = &[
     Limit {
         setting: "ringlane.transaction.max.ids.per.partition",
         counts: "transactional ids in a partition of __transaction_state",
-        at_limit: NO_COORDINATOR,
+        at_limit: "new ones get COORDINATOR_NOT_AVAILABLE",
         max: |config| config.transactional_ids_per_partition_max,
         used: |shard| most(&shard.transactions.coordinators, |all| all.id_count()),
     },
@@ -45,7 +44,7 @@ const LIMITS: &[Limit] = &[
     Limit {
         setting: "ringlane.group.max.groups.per.partition",
         counts: "groups in a partition of __consumer_offsets",
-        at_limit: NO_COORDINATOR,
+        at_limit: "new ones replace abandoned ones, or get COORDINATOR_NOT_AVAILABLE",
         max: |config| config.groups_per_partition_max,
         used: |shard| most(&shard.groups, |all| all.group_count()),
     },

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
-use ringlane::config::DEAD_LETTERS_TOPIC;
 use ringlane_wire::ErrorCode;
 
 use crate::client::{Client, Failure};
@@ -111,8 +110,7 @@ fn still_true(mut ledger: Ledger, now: &BTreeMap<String, crate::oracle::TopicFac
 
 async fn look(client: &mut Client, ledger: &Ledger, found: &mut Found) -> Result<(), Failure> {
     let topics = client.topics().await?;
-    let is_brokers_own = |name: &str| name == "_schemas" || name == DEAD_LETTERS_TOPIC;
-    let topics = topics.into_iter().filter(|it| !it.is_internal && !is_brokers_own(&it.name));
+    let topics = topics.into_iter().filter(|topic| !topic.is_internal && topic.name != "_schemas");
     found.topics = topics.map(|topic| (topic.name, topic.partitions)).collect();
     for (partition, facts) in &ledger.partitions {
         if found.topics.contains_key(&partition.0) && !found.logs.contains_key(partition) {

@@ -77,7 +77,7 @@ fn page<'a>(
         }
         let Some(topic) = image.topic(topic_name) else {
             answered.push(DescribeTopicPartitionsResponseTopic {
-                is_internal: topics::is_internal(topic_name),
+                is_internal: topics::is_reported_as_internal(topic_name),
                 ..refused(topic_name, missing(topic_name))
             });
             continue;
@@ -92,7 +92,7 @@ fn page<'a>(
         answered.push(DescribeTopicPartitionsResponseTopic {
             name: Some(topic_name),
             topic_id: Uuid(topic.id.0),
-            is_internal: topics::is_internal(topic_name),
+            is_internal: topics::is_reported_as_internal(topic_name),
             partitions,
             ..Default::default()
         });

@@ -233,7 +233,7 @@ fn describe<'a>(image: &ClusterImage, topic: &'a Topic) -> MetadataResponseTopic
     MetadataResponseTopic {
         name: Some(&topic.name),
         topic_id: Uuid(topic.id.0),
-        is_internal: topics::is_internal(&topic.name),
+        is_internal: topics::is_reported_as_internal(&topic.name),
         partitions: partitions
             .map(|(index, state)| describe_partition(image, topic, index, state))
             .collect(),

@@ -202,9 +202,10 @@ async fn ask(shard: &Rc<Shard>, mut question: Question) -> Result<Vec<StoredTopi
             Reply::NeedsMetadata(question) => question,
         };
         // Without an offset, a consumer would skip the first records of an added partition.
-        let caught_up = Box::pin(cluster::catch_up(shard)).await;
-        caught_up.map_err(|_| ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)?;
-        has_caught_up = true;
+        has_caught_up = Box::pin(cluster::catch_up_with_others(shard)).await;
+        if !has_caught_up {
+            return Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
+        }
     }
 }
 

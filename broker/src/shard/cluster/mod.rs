@@ -31,6 +31,8 @@ pub(crate) struct ClusterState {
     pub(crate) clock: Cell<clock::Clock>,
     /// On the controller's shard: this node knows nothing of steps before its startup.
     pub(crate) lacks_clock_steps: Cell<bool>,
+    /// When the last catch-up for a client began, and whether it has succeeded.
+    pub(crate) catch_up: Cell<Option<(Instant, bool)>>,
     pub(crate) departed: departed::Departed,
     pub(crate) elections: elections::Elections,
     pub(crate) suspected: suspected::Suspected,

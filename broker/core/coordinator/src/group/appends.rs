@@ -92,6 +92,18 @@ impl InFlight {
         Self::new(group_id, Carries::Delete(token))
     }
 
+    /// The partitions whose offsets it removes from this group.
+    pub(super) fn removed_from(&self, group_id: &str) -> &[(String, i32)] {
+        match &self.carries {
+            Carries::Forget { removal, .. } | Carries::DeleteOffsets { removal, .. }
+                if self.group_id == group_id =>
+            {
+                &removal.partitions
+            }
+            _ => &[],
+        }
+    }
+
     /// Whose transaction the append belongs to.
     fn producer(&self) -> Option<Producer> {
         match &self.carries {

@@ -36,6 +36,13 @@ pub struct GroupConfig {
     pub offsets_retention_check_interval_ms: u64,
 }
 
+impl GroupConfig {
+    /// Returns whether offsets may stay beyond their retention, because nobody has set it.
+    pub(super) fn extends_retention(&self) -> bool {
+        self.offsets_retention_max_ms > self.offsets_retention_ms
+    }
+}
+
 impl Default for GroupConfig {
     fn default() -> Self {
         Self {

@@ -27,6 +27,9 @@ pub(super) struct Search {
     /// The last group that the search in progress has visited.
     pub(super) cursor: Option<String>,
     pub(super) is_paused: bool,
+    /// Whether the search in progress only gives origins to the groups of earlier releases.
+    pub(super) is_for_origins: bool,
+    pub(super) has_given_origins: bool,
     pub(super) clock_steps: ClockSteps,
     pub(super) log_starts: Arc<LogStarts>,
     /// The topics with offsets that expire once the log start has passed them.
@@ -54,9 +57,18 @@ pub(super) struct Verdict {
     pub(super) unused_origins: Vec<String>,
     /// The topics of the offsets that stay only for their records.
     pub(super) held: BTreeSet<TopicId>,
+    /// Whether the group has lately read a topic without a commit, which may still gain partitions.
+    has_recent_origin: bool,
     /// Whether any offset is in use or within its retention.
     pub(super) is_live: bool,
     last_used_ms: i64,
+}
+
+impl Verdict {
+    /// Returns whether a group that is not live stays as long as there is room.
+    pub(super) fn is_held(&self) -> bool {
+        self.has_recent_origin || !self.held.is_empty()
+    }
 }
 
 impl Search {
@@ -93,10 +105,14 @@ impl Search {
         }
         for (name, origin) in offsets.origins.iter() {
             let is_gone = metadata.topic(name).is_none_or(|topic| topic.id != origin.topic_id);
-            let is_left = offsets.partitions_of(name, metadata).next().is_none()
-                && !consumes(name)
-                && is_over(expiry.start_ms(origin.since_ms), config.offsets_retention_ms);
-            verdict.unused_origins.extend((is_gone || is_left).then(|| name.to_owned()));
+            let has_offsets = offsets.partitions_of(name, metadata).next().is_some();
+            let from_ms = expiry.start_ms(origin.since_ms);
+            let is_left = !consumes(name) && is_over(from_ms, config.offsets_retention_ms);
+            if is_gone || is_left && !has_offsets {
+                verdict.unused_origins.push(name.to_owned());
+            } else if !has_offsets && config.extends_retention() {
+                verdict.has_recent_origin = true;
+            }
         }
         verdict
     }
@@ -112,6 +128,7 @@ impl Search {
     /// Notes that every group has been visited.
     pub(super) fn finish(&mut self) {
         self.abandoned = std::mem::take(&mut self.next_abandoned);
+        self.is_for_origins = false;
     }
 
     /// Returns the longest abandoned group of the last search. It may have been used since.

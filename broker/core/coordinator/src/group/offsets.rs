@@ -96,15 +96,8 @@ impl Expiry {
 /// The offsets and origins that one append removes.
 #[derive(Debug, Default)]
 pub(super) struct Removal {
-    /// In order.
     pub(super) partitions: Vec<(String, i32)>,
     pub(super) origins: OriginChanges,
-}
-
-impl Removal {
-    pub(super) fn has_offset_of(&self, topic: &str) -> bool {
-        self.partitions.binary_search_by(|(name, _)| name.as_str().cmp(topic)).is_ok()
-    }
 }
 
 /// An offset with the place of its record in the log.
@@ -316,10 +309,12 @@ impl Offsets {
     }
 
     /// Returns what makes these partitions follow `auto.offset.reset` again. With its last offset
-    /// in a topic, the group forgets that it has read that topic.
+    /// in a topic, the group forgets that it has read that topic. A new origin replaces those of
+    /// the `earlier` removals that are still on their way, so it includes their partitions.
     pub(super) fn removal(
         &self,
         mut partitions: Vec<(String, i32)>,
+        earlier: &[&(String, i32)],
         metadata: &dyn Metadata,
     ) -> Removal {
         partitions.sort_unstable();
@@ -327,7 +322,8 @@ impl Offsets {
         let change = |of_topic: &[(String, i32)]| {
             let topic = &of_topic[0].0;
             let origin = self.origins.of(metadata.topic(topic)?)?;
-            let removed = BTreeSet::from_iter(of_topic.iter().map(|(_, partition)| *partition));
+            let all = of_topic.iter().chain(earlier.iter().copied().filter(|it| it.0 == *topic));
+            let removed = BTreeSet::from_iter(all.map(|(_, partition)| *partition));
             if self.partitions_of(topic, metadata).all(|partition| removed.contains(&partition)) {
                 return Some((topic.clone(), None));
             }

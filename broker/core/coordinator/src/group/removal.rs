@@ -202,7 +202,7 @@ impl Groups {
             known.binary_search(named).is_ok() || refusal(&named.0).is_none() && is_added()
         };
         let deleted = partitions.iter().filter(is_known).cloned().collect();
-        let deleted = entry.offsets.removal(deleted, &*self.metadata);
+        let deleted = self.removal(group_id, deleted);
         let records = tombstones(group_id, &deleted);
         if records.is_empty() {
             effects.answers.push(Answer::DeleteOffsets(token, Ok(outcomes)));
@@ -281,15 +281,27 @@ impl Groups {
         self.search.log_starts = log_starts;
     }
 
+    /// Once the cluster stores origins, has the next ticks give them to the groups that lack some.
+    pub fn give_origins(&mut self, now: Now) {
+        if self.metadata.stores_origins() && !self.search.has_given_origins {
+            (self.search.has_given_origins, self.search.is_for_origins) = (true, true);
+            (self.search.cursor, self.expiry_at) = (None, now.instant);
+        }
+    }
+
     /// Continues the search for expired offsets, or begins one. A group without members and without
     /// offsets goes too.
     pub(super) fn expire_offsets(&mut self, now: Now, effects: &mut Effects) {
         let from = self.search.cursor.take().map_or(Bound::Unbounded, Bound::Excluded);
         let rest = self.entries.range((from, Bound::Unbounded));
-        let count = if self.search.is_paused { 0 } else { EXPIRY_GROUPS_PER_TICK };
-        let ids: Vec<String> = rest.take(count).map(|(id, _)| id.clone()).collect();
+        let ids = Vec::from_iter(rest.take(EXPIRY_GROUPS_PER_TICK).map(|(id, _)| id.clone()));
         for id in &ids {
-            self.expire_group(id, now, effects);
+            if self.search.is_for_origins {
+                let topics = Vec::from_iter(self.entries[id].offsets.topics().map(str::to_owned));
+                self.begin_reading(id, &topics, now, effects);
+            } else if !self.search.is_paused {
+                self.expire_group(id, now, effects);
+            }
         }
         if ids.len() == EXPIRY_GROUPS_PER_TICK {
             self.search.cursor = ids.into_iter().last();
@@ -308,19 +320,23 @@ impl Groups {
         }
         let verdict = self.judge(entry, now);
         if !verdict.is_live && may_expire(entry) {
-            if verdict.held.is_empty() {
+            if !verdict.is_held() {
                 return self.start_deletion(id, None, now, effects);
             }
             self.search.note_abandoned(id, &verdict);
         }
         self.search.wanted.extend(verdict.held);
-        let mut removal = entry.offsets.removal(verdict.expired, &*self.metadata);
+        let mut removal = self.removal(id, verdict.expired);
         removal.origins.extend(verdict.unused_origins.into_iter().map(|topic| (topic, None)));
-        // A group that has not committed since an earlier release has no origins yet.
-        let kept = entry.offsets.topics().filter(|topic| !removal.has_offset_of(topic));
-        let kept = Vec::from_iter(kept.map(str::to_owned));
         self.append_removal(id, removal, false, effects);
-        self.begin_reading(id, &kept, now, effects);
+        // It repeats the writes of origins that have failed.
+        self.begin_reading(id, &[""; 0], now, effects);
+    }
+
+    fn removal(&self, id: &str, partitions: Vec<(String, i32)>) -> Removal {
+        let earlier = self.in_flight.values().flat_map(|append| append.removed_from(id));
+        let earlier = if partitions.is_empty() { Vec::new() } else { earlier.collect() };
+        self.entries[id].offsets.removal(partitions, &earlier, &*self.metadata)
     }
 
     fn judge(&self, Entry { group, offsets, .. }: &Entry, now: Now) -> Verdict {
@@ -351,7 +367,7 @@ impl Groups {
                 return true;
             }
         }
-        if self.config.offsets_retention_max_ms > self.config.offsets_retention_ms {
+        if self.config.extends_retention() {
             self.expiry_at = self.expiry_at.min(now.instant + SEARCH_AGAIN);
         }
         false

@@ -141,6 +141,7 @@ impl Replay {
             let simple = || Entry::new(ClassicGroup::new(id.clone(), now));
             groups.entries.entry(id.clone()).or_insert_with(simple).offsets = offsets;
         }
+        groups.give_origins(now);
         (groups, effects)
     }
 }

@@ -158,7 +158,7 @@ fn find_topic<'a>(
 ) -> Result<&'a Topic, ErrorCode> {
     let topic = topics::named(image, request.version, name, topic_id);
     // Brokers need no ACL of their own for a topic that nobody has asked for.
-    let is_dead_letter = topic.is_ok_and(|topic| topic.name == DEAD_LETTERS_TOPIC)
+    let is_dead_letter = topic.map_or(name, |topic| &topic.name) == DEAD_LETTERS_TOPIC
         && request.is_allowed(Operation::ClusterAction, Resource::CLUSTER);
     if !is_dead_letter {
         topics::authorize(request, Operation::Write, name, topic)?;

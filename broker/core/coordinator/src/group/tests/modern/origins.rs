@@ -108,6 +108,31 @@ fn a_deleted_offset_does_not_become_0() {
 }
 
 #[test]
+fn two_deletions_at_once_both_count() {
+    let mut world = world();
+    world.commit(GROUP).unwrap();
+    world.grow(7);
+    let token = world.shell.token();
+    let effects = world.shell.groups.delete_offsets(token, GROUP, &[(TOPIC.to_owned(), 4)]);
+    world.shell.take(effects);
+    world.delete_offsets(&[5]);
+    assert_eq!(world.offsets(), [(0, 7), (6, 0)]);
+}
+
+#[test]
+fn a_stopped_group_without_a_commit_keeps_its_origin_for_seven_days() {
+    for (days, expected) in [(6, &[(4, 0)][..]), (7, &[])] {
+        let (mut world, mut member) = (world(), member("a"));
+        world.beat(&mut member);
+        world.fetch();
+        world.leave(member, -1);
+        world.pass_days(days);
+        world.grow(5);
+        assert_eq!(world.offsets(), expected);
+    }
+}
+
+#[test]
 fn a_commit_succeeds_only_with_its_origin() {
     let mut world = world();
     let token = world.shell.commit(&simple(), TOPIC, 7);
@@ -124,12 +149,15 @@ fn a_commit_succeeds_only_with_its_origin() {
 }
 
 #[test]
-fn a_stopped_group_of_an_earlier_release_gets_its_origin_at_the_next_check() {
+fn a_stopped_group_of_an_earlier_release_gets_its_origin_at_once() {
     let mut world = World::new();
     world.commit(GROUP).unwrap();
     assert_eq!(world.shell.log.len(), 1);
     world.change(|cluster| cluster.stores_origins = true);
-    world.pass_days(0);
+    world.fail_over();
+    world.shell.groups.pause_expiry(true);
+    world.shell.advance(1);
+    world.shell.settle();
     world.grow(5);
     assert_eq!(world.offsets(), [(0, 7), (4, 0)]);
     let effects = world.shell.groups.forget_topics(&[TOPIC]);

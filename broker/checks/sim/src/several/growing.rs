@@ -38,7 +38,7 @@ pub(super) fn start(brokers: &mut Brokers, work: &Work, faults: &[Fault]) {
 }
 
 async fn run(work: Work, mut client: Client, mut rng: Rng, count: i32, must_grow: bool) {
-    let library = client.library().await;
+    let mut library = client.library().await;
     pause(&client, &mut rng, 4_000).await;
     cordon_others(&library, count, "*").await;
     pause(&client, &mut rng, 1_000).await;
@@ -51,6 +51,10 @@ async fn run(work: Work, mut client: Client, mut rng: Rng, count: i32, must_grow
         _ = client.produce(&ProduceSpec { topic: TOPIC, partition, acks: Acks::All, batch }).await;
         // It is repeated, because a cordon that has timed out may still take effect.
         let is_open = cordon_others(&library, count, "").await;
+        if !is_open {
+            // A call that is cancelled so early never finds out that its connection is dead.
+            library = client.library().await;
+        }
         pause(&client, &mut rng, 2_000).await;
         let Ok(mut partitions) = client.partitions().await else { continue };
         partitions.retain(|partition| partition.topic == TOPIC);

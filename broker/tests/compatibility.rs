@@ -63,7 +63,7 @@ const SUBJECTS: &[(&str, &str)] = &[
     ),
     (
         "Segments and retention",
-        "ringlane.segment. log.segment. log.roll. log.retention. log.index. log.cleanup. \
+        "ringlane.erase. ringlane.segment. log.segment. log.roll. log.retention. log.index. log.cleanup. \
          ringlane.retention.",
     ),
     ("Balancing", "ringlane.balance."),

@@ -10,6 +10,7 @@ mod command;
 mod controller;
 mod cordons;
 pub mod default_factor;
+mod deleted_ids;
 mod delta;
 mod error;
 mod extension;
@@ -51,6 +52,7 @@ pub use command::{
 };
 pub use controller::{Controller, Notified};
 pub use cordons::{CordonErrors, avoid_cordoned};
+pub use deleted_ids::deleted_topic_ids;
 pub use delta::TopicDelta;
 pub use error::ControllerError;
 pub use extension::Extension;

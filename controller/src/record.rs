@@ -29,6 +29,8 @@ impl RecordKind {
     /// By name: when a topic was deleted that kept records longer than the brokers' defaults do,
     /// and its settings for that.
     pub const DELETED_TOPICS: Self = Self(6);
+    /// The ids of the topics that were deleted last, 256 in each record, by a big-endian number.
+    pub const DELETED_TOPIC_IDS: Self = Self(7);
     /// The [`crate::ReplicaFault`]s of each core.
     pub const REPLICA_FAULTS: Self = Self(10);
     /// By big-endian broker id: the id (16 bytes) and generation (u64) of each log directory.

@@ -304,6 +304,8 @@ pub struct IoConfig {
     pub direct_cache_bytes_max: u64,
     /// From this many unchanged bytes on, checkpoints keep them in a base file. 0: never.
     pub checkpoint_base_bytes: u64,
+    /// How often the journal erases what it already had the time before. `None`: only at a shutdown.
+    pub erase_interval: Option<Duration>,
 }
 
 impl IoConfig {
@@ -321,6 +323,7 @@ impl IoConfig {
             journal_files_max: 0,
             direct_cache_bytes_max: 512 << 20,
             checkpoint_base_bytes: 256 << 10,
+            erase_interval: Some(Duration::from_secs(20 * 60)),
         }
     }
 }

@@ -8,12 +8,14 @@
 
 mod commit;
 mod config;
+mod erasure;
 mod files;
 mod format;
 mod group;
 mod growth;
 mod late_writes;
 mod names;
+mod remains;
 mod scan;
 mod zero_fill;
 
@@ -408,12 +410,17 @@ impl Journal {
     /// closes the files. A full journal needs checkpoints for that: continue them until this is
     /// ready.
     pub async fn close(&self) {
+        self.finish().await;
+        self.0.state.borrow_mut().files.close_files();
+    }
+
+    /// Does the same, but leaves the files open.
+    pub(crate) async fn finish(&self) {
         self.0.state.borrow_mut().closed = true;
         self.0.changed.notify_all();
         while self.0.state.borrow().is_busy() {
             self.0.changed.notified().await;
         }
-        self.0.state.borrow_mut().files.close_files();
         self.0.file_wanted.notify_all();
     }
 
@@ -440,6 +447,7 @@ impl JournalState {
     }
 
     fn is_busy(&self) -> bool {
-        self.committing || self.files.is_filling_with_zeros() || self.files.is_growing()
+        let files = &self.files;
+        self.committing || files.is_filling_with_zeros() || files.is_growing() || files.is_erasing()
     }
 }

@@ -23,6 +23,7 @@ mod log_directory;
 mod manager;
 mod producer_state;
 mod recovery;
+mod saved_copies;
 mod scrub;
 mod segment;
 mod types;
@@ -70,6 +71,7 @@ pub use recovery::load::RecoveryReport;
 pub use recovery::recovered::Recovered;
 pub use recovery::replay::{Replayed, replay, replay_salvaged};
 pub use recovery::salvage::{SalvagedLog, salvage};
+pub use saved_copies::{SavedCopy, TRUNCATED_DIRECTORY, TopicOfCopy, saved_copies};
 pub use scrub::{ScrubConfig, ScrubReport, Scrubber};
 pub use segment::cold_pages::ColdPages;
 pub use types::{

@@ -153,6 +153,7 @@ impl LogDirectory {
             Err(error) => return Err(not_writable(path)(error)),
         };
         let found = read_identity(&disk, path, node_id).await?;
+        disk.close_to_others(path).await;
         let directory_id =
             found.as_ref().map_or_else(|| random_id(reactor), |found| found.directory_id);
         let (reactor, path) = (reactor.clone(), path.to_path_buf());

@@ -8,6 +8,7 @@
 //! journals. Durable appends wait until then.
 
 pub(crate) mod departed;
+mod erasure;
 pub(crate) mod faults;
 pub(crate) mod file_clock;
 pub(crate) mod opening;
@@ -261,7 +262,7 @@ impl LogManager {
             drop(self.checkpoint().await);
         }
         if let Some(journal) = self.0.journal.get() {
-            journal.close().await;
+            journal.finish().await;
         }
         // Logs that were created since then have no journal entries.
         let has_all = self.is_online() && !needs_whole_journal(self);
@@ -270,7 +271,11 @@ impl LogManager {
             // No start asks for that number after a clean shutdown.
             drop(self.write_checkpoint_file().await);
         }
-        has_all && self.release_journal_groups().await
+        let is_released = has_all && self.release_journal_groups().await;
+        if let Some(journal) = self.0.journal.get() {
+            journal.close().await;
+        }
+        is_released
     }
 
     /// Closes the logs that are open. Returns whether there were any.
@@ -304,8 +309,13 @@ impl LogManager {
                     will check every log");
                 false
             }
-            // Its records are still true, and no start asks for them after a clean stop.
-            _ => true,
+            // Its records are still true, and no start asks for them after a clean stop. If the
+            // stop is interrupted, the next start expects the files as they are.
+            Err(_) => true,
+            Ok(()) => {
+                erasure::erase_at_shutdown(self, journal).await;
+                true
+            }
         }
     }
 

@@ -82,6 +82,7 @@ fn io_config(config: &BrokerConfig, shard: usize, directory: usize) -> IoConfig 
         _ => 0,
     };
     io.checkpoint_base_bytes = config.checkpoint_base_bytes.unsigned_abs().into();
+    io.erase_interval = Some(super::erasure::interval(config));
     io.reserve_bytes = config.disk_reserve_bytes.unsigned_abs();
     io
 }

@@ -2,7 +2,7 @@
 //!
 //! - Startup: `directories` locks `log.dirs`; `metadata_dir`, `links` and `misnamed` check what is
 //!   in them; `copies` chooses the copy of each log; `recovery` replays the journals.
-//! - Maintenance: `retention`, `compaction`, `producer_expiry`, `high_watermarks`, and
+//! - Maintenance: `retention`, `compaction`, `erasure`, `producer_expiry`, `high_watermarks`, and
 //!   `relocation` between disks, which `requested_moves` resumes.
 //! - Faults: `scrub` finds damage, `disks` reports and repairs it, `full_disk` logs lack of space.
 
@@ -11,6 +11,7 @@ mod copies;
 pub(crate) mod directories;
 pub(crate) mod disks;
 mod drive_speed;
+pub(crate) mod erasure;
 pub(crate) mod full_disk;
 pub(crate) mod high_watermarks;
 mod journal_size;

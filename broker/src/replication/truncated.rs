@@ -1,21 +1,21 @@
 //! Saves records that a follower must drop although they may have been committed. They go to
-//! segment files under `truncated/` in the log directory, which the broker never reads or deletes.
+//! segment files under `truncated/` in the log directory, which the broker never reads.
+//! `logs/erasure.rs` removes them with their topic or its retention.
 
 use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use ringlane_batch::Offset;
+use ringlane_batch::{Offset, TopicId};
 use ringlane_isr::UnseenLog;
 use ringlane_reactor::{Disk, OpenOptions};
-use ringlane_storage::Log;
+use ringlane_storage::{Log, TRUNCATED_DIRECTORY};
 use tracing::{error, warn};
 
 use crate::logs::disks::id_of;
 use crate::partition::Partition;
 use crate::shard::Shard;
 
-const DIRECTORY_NAME: &str = "truncated";
 const READ_BYTES: usize = 1 << 20;
 
 /// Durably saves the records from `from` on, unless they are known to be uncommitted.
@@ -38,7 +38,8 @@ pub(crate) async fn save(shard: &Shard, partition: &Partition, from: Offset) -> 
     let directory = Box::pin(save_tail(shard, partition, from)).await?;
     let (topic, partition, path) = (&partition.topic, partition.key.1.0, directory.display());
     let saved = format!(
-        "they are saved in {path} and truncated; read the files with `ringlane log dump --records`"
+        "they are saved in {path} and truncated; read the files with `ringlane log dump --records` \
+         before the topic's retention.ms has passed"
     );
     if is_committed {
         error!(%topic, partition, "the leader lacks committed records from offset {from}: {saved}");
@@ -90,7 +91,12 @@ fn may_be_fork(shard: &Shard, partition: &Partition) -> bool {
 ///
 /// # Errors
 /// The disk's.
-pub(crate) async fn save_segments(shard: &Shard, log: &Path, from: Offset) -> io::Result<()> {
+pub(crate) async fn save_segments(
+    shard: &Shard,
+    log: &Path,
+    topic: TopicId,
+    from: Offset,
+) -> io::Result<()> {
     let disk = shard.reactor.disk();
     let entries = match disk.list(log).await {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
@@ -100,7 +106,7 @@ pub(crate) async fn save_segments(shard: &Shard, log: &Path, from: Offset) -> io
     names.retain(|name| name.ends_with(".log"));
     names.sort();
     let first = names.partition_point(|name| *name <= segment_name(from)).saturating_sub(1);
-    let name = format!("faulty.{}", shard.reactor.wall_clock_ms());
+    let name = format!("{topic}.faulty.{}", shard.reactor.wall_clock_ms());
     let directory = create_directory(&disk, log, &name).await?;
     for name in &names[first..] {
         disk.rename(&log.join(name), &directory.join(name)).await?;
@@ -117,7 +123,7 @@ pub(crate) async fn save_segments(shard: &Shard, log: &Path, from: Offset) -> io
 /// Durably creates `truncated/<log>/<name>` beside the directory `log`.
 async fn create_directory(disk: &Disk, log: &Path, name: &str) -> io::Result<PathBuf> {
     let log_name = log.file_name().unwrap_or_default();
-    let directory = log.with_file_name(DIRECTORY_NAME).join(log_name).join(name);
+    let directory = log.with_file_name(TRUNCATED_DIRECTORY).join(log_name).join(name);
     disk.create_dir_all(&directory).await?;
     for parent in directory.ancestors().skip(1).take(3) {
         disk.sync_dir(parent).await?;

@@ -51,6 +51,7 @@ impl AuditLog {
                 writer.file.path.display()
             ))
         })?;
+        writer.file.close_to_others(&shard.reactor.disk()).await;
         // Not in the background queue, which busy clients would starve.
         let task = shard.reactor.spawn(Queue::Client, writer.clone().run());
         Ok(Some(Self { writer, task }))

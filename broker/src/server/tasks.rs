@@ -12,7 +12,7 @@ use crate::connection::{limits, listener};
 use crate::logs::disks::missing::end_report_when_in_sync;
 use crate::logs::disks::{self, generations};
 use crate::logs::{
-    compaction, full_disk, high_watermarks, metadata_dir, producer_expiry, relocation,
+    compaction, erasure, full_disk, high_watermarks, metadata_dir, producer_expiry, relocation,
     requested_moves, retention, scrub,
 };
 use crate::markers::effects;
@@ -90,6 +90,7 @@ tasks! {
     "transaction markers" Every  Replication Serving   AtExit        effects::run;
     "share cleanup"       Every  Background  Serving   AtExit        share::remove_deleted_topics;
     "retention"           Every  Background  Serving   AtExit        retention::run;
+    "remote cache expiry" Every  Background  Serving   AtExit        erasure::expire_remote_cache;
     "producer expiry"     Every  Background  Serving   AtExit        producer_expiry::run;
     "offset expiry"       Every  Background  Serving   AtExit        super::offset_expiry::run;
     "limit warnings"      Every  Background  Serving   AtExit        super::limit_usage::watch;
@@ -109,6 +110,7 @@ tasks! {
     "failure detection"   Shard0 Controller  Serving   AfterHandover peers::watch;
     "memory"              Shard0 Controller  Serving   AfterHandover super::memory::watch;
     "high watermarks"     Shard0 Background  Serving   AfterHandover high_watermarks::keep;
+    "saved copies"        Shard0 Background  Serving   AfterHandover erasure::expire_saved_copies;
     "requested moves"     Shard0 Background  Serving   AfterHandover requested_moves::resume;
     "clocks"              Shard0 Background  Serving   AfterHandover cluster::clocks::watch;
     "internal topics"     Shard0 Background  Serving   AfterHandover cluster::grow_internal_topics;

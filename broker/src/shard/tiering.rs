@@ -19,7 +19,7 @@ use crate::config::{BrokerConfig, store_config};
 use crate::partition::PartitionKey;
 
 /// No partition's directory can have this name.
-const CACHE_DIRECTORY: &str = "remote.cache";
+pub(crate) const CACHE_DIRECTORY: &str = "remote.cache";
 
 /// A change of a head, and who waits for its result.
 pub(crate) type Proposal = (LeaderRecord, OneshotSender<Result<(), Error>>);
@@ -73,17 +73,21 @@ impl TieringState {
     pub(super) fn new(reactor: &Reactor, config: &BrokerConfig, pools: TieringPools) -> Self {
         let store = config.remote_log_storage_system_enable.then(|| store_config(config));
         let cache = store.flatten().map(|store| {
-            let parents = [config.remote_cache_dir.as_str()].into_iter();
-            let mut parents = parents.chain(config.log_dirs.split(',')).map(str::trim);
-            let parent = PathBuf::from(parents.find(|path| !path.is_empty()).unwrap_or_default());
             let mut cache = CacheConfig::default();
-            cache.directory = parent.join(CACHE_DIRECTORY);
+            cache.directory = cache_directory(config);
             cache.disk_bytes_max = config.remote_cache_bytes as u64;
             cache.memory_bytes_max = config.remote_memory_bytes.try_into().ok();
             Cache::sharing(&Store::new(reactor, store), cache, pools.clone())
         });
         Self { cache, pools, ..Self::default() }
     }
+}
+
+/// Returns where the shards cache remote blocks.
+pub(crate) fn cache_directory(config: &BrokerConfig) -> PathBuf {
+    let parents = [config.remote_cache_dir.as_str()].into_iter();
+    let mut parents = parents.chain(config.log_dirs.split(',')).map(str::trim);
+    PathBuf::from(parents.find(|path| !path.is_empty()).unwrap_or_default()).join(CACHE_DIRECTORY)
 }
 
 /// Reverses [`head_key`].

@@ -5,6 +5,7 @@ mod ending;
 mod listeners;
 mod log_limit;
 mod metrics;
+mod modes;
 mod output;
 mod security;
 

@@ -9,7 +9,7 @@ use crate::features::MetadataLevel;
 use crate::image::{BrokerId, ClusterImage, Topic};
 use crate::outcome::{CommandError, CreatedTopic};
 use crate::record::RecordKind;
-use crate::{default_factor, placement, slack, topic_name};
+use crate::{default_factor, deleted_ids, placement, slack, topic_name};
 
 /// Creates what can be created; each topic is answered by itself.
 pub(super) fn create_all(
@@ -138,6 +138,7 @@ pub(super) fn delete(image: &mut ClusterImage, id: TopicId) -> Result<String, Co
     assert!(image.topic(&topic.name).is_none(), "the name is free again");
     image.records.remove(RecordKind::GROWN_TOPICS, &id.0);
     default_factor::unmark(image, id);
+    deleted_ids::add(image, id);
     for partition in (0..topic.partitions.len() as i32).map(PartitionIndex) {
         slack::store(image, PartitionId { topic: id, partition }, 0);
     }

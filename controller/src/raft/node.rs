@@ -106,6 +106,7 @@ impl Node {
     ) -> Result<Self, ControllerError> {
         let disk = reactor.disk();
         create_dir_durably(&disk, dir).await.map_err(io_error(dir))?;
+        disk.close_to_others(dir).await;
         let space = Space::new(reactor);
         let minimum_generation = generation::open(&disk, dir).await?;
         let lineage = Lineage::new(reactor, dir, published.clone(), minimum_generation);

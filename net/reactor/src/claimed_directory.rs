@@ -6,7 +6,7 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{FlockOperation, Mode, OFlags, flock, open, openat};
@@ -30,7 +30,7 @@ impl ClaimedDirectory {
         let directory = TemporaryDirectory::new(prefix)?;
         // The claim gets its name only when it is locked, or another process could take it.
         let unnamed = directory.path().join("claim");
-        let claim = File::create_new(&unnamed)?;
+        let claim = File::options().write(true).create_new(true).mode(0o600).open(&unnamed)?;
         flock(&claim, FlockOperation::NonBlockingLockExclusive)?;
         fs::rename(unnamed, claim_of(directory.path()))?;
         Ok(Self { directory, _claim: claim })

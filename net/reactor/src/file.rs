@@ -154,6 +154,24 @@ impl Disk {
         Box::pin(async move { either!(&self.0, Side, shard => shard.created_ns(path).await) })
     }
 
+    /// Takes all rights to `path` from users other than its owner and its group, and logs a change
+    /// or a failure. In a directory of another owner, it takes the rights to each entry instead.
+    #[inline(never)]
+    pub fn close_to_others<'a>(&'a self, path: &'a Path) -> LocalFuture<'a, ()> {
+        Box::pin(async move {
+            let closed = either!(&self.0, Side, shard => shard.close_to_others(path).await);
+            let path = path.display();
+            match closed {
+                Ok(true) => tracing::info!("only its owner and its group may use {path} now"),
+                Err(error) if error.kind() != io::ErrorKind::NotFound => tracing::warn!(
+                    "other users of this host may be able to read {path}: {error}; use a directory \
+                     that only the broker's user and group may enter (chmod o-rwx)"
+                ),
+                Ok(false) | Err(_) => {}
+            }
+        })
+    }
+
     /// Makes the names in a directory durable.
     ///
     /// # Errors

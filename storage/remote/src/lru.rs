@@ -82,6 +82,13 @@ impl<V: Clone> Lru<V> {
         evicted
     }
 
+    /// Removes the entries whose values are `unwanted`, and returns those.
+    pub(crate) fn remove_if(&mut self, unwanted: impl Fn(&V) -> bool) -> Vec<V> {
+        let slots = self.slots.iter().filter(|(_, slot)| unwanted(&slot.value));
+        let keys: Vec<_> = slots.map(|(key, _)| key.clone()).collect();
+        keys.iter().filter_map(|key| self.remove(key)).collect()
+    }
+
     /// Removes the least recently used entry.
     pub(crate) fn pop(&mut self) -> Option<V> {
         let key = self.by_use.first_key_value()?.1.clone();

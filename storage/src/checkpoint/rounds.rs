@@ -91,6 +91,12 @@ impl LogManager {
         }
     }
 
+    /// Like [`LogManager::checkpoint`], and trims the journal even if no log has changed.
+    pub(crate) async fn trim_journal(&self) -> Result<(), StorageError> {
+        self.0.rounds.probes.set(true);
+        self.checkpoint().await
+    }
+
     /// Returns the counters of the rounds so far.
     pub fn round_stats(&self) -> RoundStats {
         self.0.rounds.stats.get()

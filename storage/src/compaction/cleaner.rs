@@ -23,6 +23,7 @@ use crate::log::replace::{
     advance_cleaned, cleaned_to, is_cleanable, mark_uncleanable, segment_views,
     set_cleaner_running, still_has, take_over_cleaned,
 };
+use crate::log::retention::roll_if_overdue;
 use crate::log::transactions::last_cleanable;
 use crate::segment::{SegmentView, header_at};
 
@@ -232,6 +233,7 @@ impl Cleaner {
         if !is_cleanable(&log) {
             return None;
         }
+        roll_if_overdue(&log, compaction.max_compaction_lag_ms).await;
         let (mut segments, truncations) = segment_views(&log);
         let last_stable = last_cleanable(&log, cleanable.last_stable);
         let touchable = plan::touchable(&segments, last_stable.min(log.sealed_end())).len();

@@ -13,6 +13,7 @@ use super::config::JournalConfig;
 use super::format::{BLOCK_BYTES, GROUP_HEADER_BYTES, GroupHeader, Place};
 use super::late_writes::lock_for_writing;
 use super::names::{file_path, journals};
+use super::remains::Remains;
 use super::scan::Extent;
 use crate::config::IoConfig;
 use crate::error::{StorageError, is_storage_full};
@@ -39,6 +40,24 @@ pub(super) struct JournalFile {
     written_once: u64,
     /// Zeros that are on their way.
     zeros: Option<Range<u64>>,
+    remains: Remains,
+    /// The remains that are being erased.
+    erasing: Option<Range<u64>>,
+    /// It begins with the header of a group, so it may hold records.
+    is_used: bool,
+}
+
+/// A range to erase. Groups keep away until [`JournalFiles::end_erasure`].
+pub(super) struct Erasure {
+    pub(super) file: DirectFile,
+    pub(super) range: Range<u64>,
+}
+
+/// A file that begins with the header of a group.
+pub(super) struct UsedFile {
+    pub(super) number: u32,
+    pub(super) file: DirectFile,
+    pub(super) old_bytes: u64,
 }
 
 /// Where a group may go.
@@ -111,12 +130,17 @@ impl JournalFiles {
         let mut files = Vec::new();
         for number in 0..config.files {
             let path = file_path(dir, shard, number);
-            remove_foreign(disk, &path, journal_id, (shard, number)).await?;
+            let is_used = remove_foreign(disk, &path, journal_id, (shard, number)).await?;
             if grows && number > 0 && disk.metadata(&path).await.is_err() {
                 break;
             }
             match open_file(disk, dir, (shard, number), config.file_bytes, blocks).await {
-                Ok(file) => files.push(file),
+                Ok(mut file) => {
+                    if is_used {
+                        file.note_written(0..config.file_bytes);
+                    }
+                    files.push(file);
+                }
                 Err(StorageError::Io { source, path, .. })
                     if is_storage_full(&source) && number > 0 =>
                 {
@@ -351,9 +375,63 @@ impl JournalFiles {
         let file = &mut self.files[index];
         (file.zeros, file.written_once) = (None, self.file_bytes);
     }
+
+    /// Makes all remains old.
+    pub(super) fn age(&mut self) {
+        self.files.iter_mut().for_each(|file| file.remains.age());
+    }
+
+    pub(super) fn has_old(&self) -> bool {
+        self.files.iter().any(|file| file.remains.old_bytes() > 0)
+    }
+
+    pub(super) fn used(&self) -> Vec<UsedFile> {
+        let used = |it: &JournalFile| UsedFile {
+            number: it.number,
+            file: it.file.clone(),
+            old_bytes: it.remains.old_bytes(),
+        };
+        self.files.iter().filter(|file| file.is_used).map(used).collect()
+    }
+
+    pub(super) fn note_emptied(&mut self, number: u32) {
+        self.files[number as usize].remains = Remains::default();
+    }
+
+    pub(super) fn is_erasing(&self) -> bool {
+        self.files.iter().any(|file| file.erasing.is_some())
+    }
+
+    /// Returns the next old remains, at most `bytes_max`. The caller has seen them trimmed.
+    pub(super) fn begin_erasure(&mut self, bytes_max: u64) -> Option<Erasure> {
+        assert!(!self.is_erasing(), "remains are erased piece by piece");
+        self.files.iter_mut().find_map(|file| {
+            let range = file.remains.next_old(bytes_max)?;
+            file.erasing = Some(range.clone());
+            Some(Erasure { file: file.file.clone(), range })
+        })
+    }
+
+    pub(super) fn end_erasure(&mut self, is_erased: bool) {
+        for file in &mut self.files {
+            if let Some(range) = file.erasing.take().filter(|_| is_erased) {
+                file.remains.note_erased(&range);
+            }
+        }
+    }
 }
 
 impl JournalFile {
+    fn new(number: u32, file: DirectFile, written_once: u64) -> Self {
+        let (status, remains, is_used) = (Status::Free, Remains::default(), false);
+        Self { number, file, status, written_once, zeros: None, remains, erasing: None, is_used }
+    }
+
+    fn note_written(&mut self, range: Range<u64>) {
+        self.is_used = true;
+        self.remains.note_written(range);
+    }
+
     fn is_current(&self) -> bool {
         matches!(self.status, Status::Current { .. })
     }
@@ -361,6 +439,7 @@ impl JournalFile {
     /// Returns whether no zeros are on their way to there.
     fn is_clear(&self, at: u64, bytes: u64) -> bool {
         self.zeros.as_ref().is_none_or(|zeros| at + bytes <= zeros.start)
+            && self.erasing.as_ref().is_none_or(|it| at + bytes <= it.start || it.end <= at)
     }
 
     fn place(&mut self, at: u64, bytes: u64, sequence: u64) -> Placement {
@@ -377,6 +456,7 @@ impl JournalFile {
         }
         assert!(at + bytes <= self.written_once, "a group does not pass zeros on their way");
         self.status = Status::Current { end: at + bytes, last_sequence: sequence };
+        self.note_written(at..at + bytes);
         let block = u32::try_from(at / BLOCK_BYTES as u64).expect("a file has fewer blocks");
         Placement::At(Place { file: self.number, block }, self.file.clone())
     }
@@ -442,8 +522,7 @@ async fn open_file(
     lock_for_writing(&file).map_err(StorageError::io("lock", &path))?;
     if blocks == Blocks::WhenWritten {
         // It counts as written, so that it gets no zeros.
-        let written_once = file_bytes;
-        return Ok(JournalFile { number, file, status: Status::Free, written_once, zeros: None });
+        return Ok(JournalFile::new(number, file, file_bytes));
     }
     // A crash may leave any length.
     let written = file.written_len().map_err(StorageError::io(
@@ -456,29 +535,30 @@ async fn open_file(
         // A sparse copy has lost its reservation. A full disk must not prevent the startup.
         _ = file.allocate_from(written_once, file_bytes).await;
     }
-    Ok(JournalFile { number, file, status: Status::Free, written_once, zeros: None })
+    Ok(JournalFile::new(number, file, written_once))
 }
 
 /// Removes a file that begins with a group of another journal or file. Nothing in it is needed. A
-/// later start would take its remains for a sign that files were exchanged.
+/// later start would take its remains for a sign that files were exchanged. Returns whether the
+/// file begins with a group of its own, or with damage that may have been one.
 async fn remove_foreign(
     disk: &Disk,
     path: &Path,
     journal_id: u64,
     (shard, number): (u16, u32),
-) -> Result<(), StorageError> {
+) -> Result<bool, StorageError> {
     let file = match disk.open(path, OpenOptions::READ).await {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
         opened => opened.map_err(StorageError::io("open", path))?,
     };
     let head = file.read_at(vec![0; GROUP_HEADER_BYTES], 0).await;
     let is_own = |head: &GroupHeader| {
         (head.journal_id, head.shard, head.place.file) == (journal_id, shard, number)
     };
-    match GroupHeader::parse(&head.map_err(StorageError::io("read", path))?) {
-        Ok(head) if is_own(&head) => Ok(()),
-        Ok(_) => remove(disk, path).await,
-        Err(_) => Ok(()),
+    let head = head.map_err(StorageError::io("read", path))?;
+    match GroupHeader::parse(&head) {
+        Ok(head) if !is_own(&head) => remove(disk, path).await.map(|()| false),
+        _ => Ok(head.iter().any(|byte| *byte != 0)),
     }
 }
 

@@ -20,6 +20,9 @@ use crate::kafka_files::names::{FileKind, deleted_file};
 use crate::manager::removals::{remove_files_later, warn_unless_missing};
 use crate::segment::max_timestamps;
 
+/// A log without an append for this long is idle.
+const IDLE_MS: i64 = 60_000;
+
 /// Bounds of age and size, in the units of `retention.ms` and `retention.bytes`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Retention {
@@ -279,6 +282,33 @@ async fn roll_expired(
         Ok(()) => Ok(true),
         Err(AppendError::StorageFull) => Ok(false),
         Err(error) => Err(StorageError::Offline(error.to_string())),
+    }
+}
+
+/// Rolls an active segment whose first batch is older than `lag_ms`, if no append has done so.
+/// Compaction does not touch the active segment.
+pub(crate) async fn roll_if_overdue(log: &Log, lag_ms: i64) {
+    let is_due = || {
+        let (state, now_ms) = (log.0.state.borrow(), log.0.reactor.wall_clock_ms());
+        let active = state.active();
+        let first_ms = match active.first_timestamp().0 {
+            ..0 => active.created_ms(),
+            // A timestamp in the future must not delay compaction.
+            first_ms if active.appended_ms > 0 => first_ms.min(active.appended_ms),
+            first_ms => first_ms,
+        };
+        // A backfill of old timestamps would otherwise be rolled at every look.
+        let is_idle = now_ms.saturating_sub(active.appended_ms) > lag_ms.min(IDLE_MS);
+        active.len > 0 && is_idle && now_ms.saturating_sub(first_ms) > lag_ms
+    };
+    if !is_due() {
+        return;
+    }
+    let _files_guard = log.0.files_mutex.acquire().await;
+    let _append_guard = log.0.append_mutex.acquire().await;
+    if log.is_online() && is_due() {
+        // The log reports its own faults. On a full disk, the next look tries again.
+        _ = roll(log, log.0.reactor.wall_clock_ms()).await;
     }
 }
 

@@ -184,6 +184,10 @@ async fn open_journal_files(manager: &LogManager, defers_space: bool) -> Result<
     assert!(manager.0.journal.set(journal).is_ok(), "a journal is opened once");
     manager.0.journal_opened.notify_all();
     manager.start_rounds();
+    if let Some(interval) = manager.io().erase_interval {
+        let (weak, reactor) = (Rc::downgrade(&manager.0), reactor.clone());
+        manager.spawn_background(super::erasure::run(weak, reactor, interval));
+    }
     Ok(())
 }
 

@@ -118,7 +118,7 @@ impl<'a> TornFiles<'a> {
     }
 }
 
-fn number_of(name: &str) -> Option<u64> {
+pub(crate) fn number_of(name: &str) -> Option<u64> {
     name.strip_suffix(SUFFIX)?.split_once('-')?.0.parse().ok()
 }
 

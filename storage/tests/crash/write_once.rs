@@ -65,6 +65,7 @@ impl Load {
         io.checkpoint_base_bytes = 1 + rng.below(200);
         // As in a directory that is not the shard's home.
         io.defers_journal = rng.one_in(3);
+        io.erase_interval = Some(std::time::Duration::from_millis(5 << rng.below(8)));
         Self { io, ..self }
     }
 

@@ -9,6 +9,7 @@ mod compaction;
 mod damaged_headers;
 mod deferred_space;
 mod disk_failures;
+mod erasure;
 mod fast_drive;
 mod foretold;
 mod index_tails;

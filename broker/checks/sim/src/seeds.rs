@@ -123,8 +123,8 @@ pub(crate) fn draw_reading(seed: u64) -> Vec<&'static str> {
     tail.into_iter().chain(zero_copy).chain(stream).collect()
 }
 
-/// In a third of the seeds, checkpoints have a base and idle queues are unloaded, although the logs
-/// are small and the runs are short.
+/// In a third of the seeds, checkpoints have a base, idle queues are unloaded and journals are
+/// erased, although the logs are small and the runs are short.
 pub(crate) fn draw_upkeep(seed: u64) -> Vec<String> {
     let mut rng = Rng::new(seed ^ 0x7570_6b65_6570);
     if !rng.one_in(3) {
@@ -133,6 +133,7 @@ pub(crate) fn draw_upkeep(seed: u64) -> Vec<String> {
     vec![
         format!("ringlane.journal.checkpoint.base.bytes={}", 100 + rng.below(1000)),
         format!("ringlane.share.partition.idle.ms={}", 200 + rng.below(1000)),
+        format!("ringlane.erase.deadline.ms={}", 600 + rng.below(6000)),
     ]
 }
 

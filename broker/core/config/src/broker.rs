@@ -334,6 +334,8 @@ settings! {
         within(0, i64::MAX),
         "The size to which the ringlane.segment.direct.bytes cache may grow on cache misses. \
          Defaults to 0 if that is set. Applies only without ringlane.log.buffer.bytes.";
+    fixed erase_deadline_ms: i32 = 3_600_000, "ringlane.erase.deadline.ms", within(300, i32::MAX),
+        "Time after a deletion's delay by which journals and caches have lost the deleted records.";
     fixed scrub_bytes_per_second: i64 = 10 * MIB as i64, "ringlane.scrub.bytes.per.second", within(0, i64::MAX),
         "Maximum bytes per second that all shards together read from each device in the background \
          to find corrupt batches. 0 disables this scrubber.";

@@ -186,7 +186,8 @@ impl Repair<'_> {
             partition.log.go_offline("the faulty log is being replaced");
         }
         let name = partition_directory_name(topic, index);
-        let saved = save_segments(self.shard, &logs.directory().join(&name), verified_end).await;
+        let directory = logs.directory().join(&name);
+        let saved = save_segments(self.shard, &directory, self.key.0, verified_end).await;
         saved.inspect_err(|error| warn!(name, "cannot save a faulty log: {error}")).ok()
     }
 

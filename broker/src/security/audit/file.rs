@@ -51,6 +51,18 @@ impl AuditFile {
         written.await.inspect_err(|_| drop(file.set_len(end)))
     }
 
+    /// Takes the rights of other users from the file and the rotated ones. Their directory may be
+    /// shared, like `/var/log`.
+    pub(crate) async fn close_to_others(&self, disk: &Disk) {
+        disk.close_to_others(&self.path).await;
+        for path in (1..=self.rotated_max).map(|number| self.rotated(number)) {
+            if disk.metadata(&path).await.is_err() {
+                break;
+            }
+            disk.close_to_others(&path).await;
+        }
+    }
+
     async fn open(&self, disk: &Disk) -> io::Result<File> {
         if self.directory() == Path::new("/dev") {
             return Err(io::Error::other(

@@ -3,7 +3,7 @@
 use std::fs;
 use std::io;
 use std::os::fd::OwnedFd;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -12,8 +12,8 @@ use rustix::fs::OFlags;
 
 use super::Shard;
 use crate::linux::{
-    FileSystems, OpenFile, broken_link, directory, needs_file_syncs, read_names, remove_tree,
-    sync_files_in,
+    DIRECTORY_MODE, FileSystems, OpenFile, broken_link, close_to_others, directory,
+    needs_file_syncs, read_names, remove_tree, sync_files_in,
 };
 use crate::metadata::{DirEntry, FileId, Metadata};
 use crate::{Space, space};
@@ -33,10 +33,12 @@ impl Shard {
 
     pub(crate) async fn create_dir_all(self: &Rc<Self>, path: &Path) -> io::Result<()> {
         let create = |path: PathBuf| {
-            fs::create_dir_all(&path).map_err(|error| {
-                let mut missing = path.ancestors().filter(|at| fs::metadata(at).is_err());
-                missing.find_map(broken_link).unwrap_or(error)
-            })
+            fs::DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(&path).map_err(
+                |error| {
+                    let mut missing = path.ancestors().filter(|at| fs::metadata(at).is_err());
+                    missing.find_map(broken_link).unwrap_or(error)
+                },
+            )
         };
         self.on_path(path, create).await
     }
@@ -52,6 +54,10 @@ impl Shard {
 
     pub(crate) async fn remove_dir_all(self: &Rc<Self>, path: &Path) -> io::Result<()> {
         self.on_path(path, |path| remove_tree(&path)).await
+    }
+
+    pub(crate) async fn close_to_others(self: &Rc<Self>, path: &Path) -> io::Result<bool> {
+        self.on_path(path, |path| close_to_others(&path)).await
     }
 
     pub(crate) async fn list(self: &Rc<Self>, path: &Path) -> io::Result<Vec<DirEntry>> {

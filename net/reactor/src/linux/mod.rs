@@ -13,6 +13,7 @@ mod huge_pages;
 mod in_place;
 mod keyboard;
 pub(crate) mod message;
+mod modes;
 mod process;
 mod residency;
 mod signal;
@@ -34,6 +35,7 @@ pub(crate) use file_systems::{FileSystems, directory};
 pub(crate) use give_way::give_way;
 pub(crate) use huge_pages::allow_huge_pages_outside_heap;
 pub use keyboard::Keyboard;
+pub(crate) use modes::{DIRECTORY_MODE, FILE_MODE, close_to_others};
 pub(crate) use process::{
     ThreadUsage, keep_freed_memory, monotonic, process_cpu_time, seed, thread_cpu_time, thread_id,
     thread_usage, wall_clock_ms,

@@ -10,12 +10,13 @@ use rustix::fs::{self, Advice, FallocateFlags, Mode, OFlags};
 use rustix::io::{ReadWriteFlags, pread, pwrite, pwritev2};
 
 use super::file::{OpenFile, c_path, is_any, position, uninterrupted};
+use super::modes::FILE_MODE;
 use crate::aligned::BLOCK_BYTES;
 
 impl OpenFile {
-    /// Opens `path`. Files are made with mode 0666 under the umask, as everywhere.
+    /// Opens `path`. A new file gets [`FILE_MODE`] under the umask.
     pub(crate) fn open(path: &Path, flags: OFlags) -> io::Result<Self> {
-        let (path, mode) = (c_path(path)?, Mode::from_raw_mode(0o666));
+        let (path, mode) = (c_path(path)?, Mode::from_raw_mode(FILE_MODE));
         let fd = uninterrupted(|| fs::open(&path, flags | OFlags::CLOEXEC, mode))?;
         Ok(Self { fd: Arc::new(fd) })
     }

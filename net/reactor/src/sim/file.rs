@@ -105,6 +105,12 @@ impl Shard {
         self.device(Op::Names, [4, 0, 0], |disk| disk.remove_all(path)).await
     }
 
+    /// A simulated host has one user.
+    pub(crate) async fn close_to_others(self: &Rc<Self>, _: &Path) -> io::Result<bool> {
+        self.alive().await;
+        Ok(false)
+    }
+
     pub(crate) async fn list(self: &Rc<Self>, path: &Path) -> io::Result<Vec<DirEntry>> {
         self.device(Op::Names, [5, 0, 0], |disk| disk.list(path)).await
     }

@@ -14,7 +14,8 @@ use rustix::fs::OFlags;
 use super::Shard;
 use super::file::{open, sync};
 use crate::linux::{
-    broken_link, c_path, directory, needs_file_syncs, read_names, remove_tree, sync_files_in,
+    DIRECTORY_MODE, broken_link, c_path, close_to_others, directory, needs_file_syncs, read_names,
+    remove_tree, sync_files_in,
 };
 use crate::metadata::{DirEntry, FileId, Metadata};
 use crate::workers::{FILES, FILES_THREADS_MAX};
@@ -41,7 +42,7 @@ impl Shard {
     /// Makes one directory; an existing one is fine.
     async fn create_dir(self: &Rc<Self>, path: &Path) -> io::Result<()> {
         let name = c_path(path)?;
-        let create = opcode::MkDirAt::new(HERE, name.as_ptr()).mode(0o777).build();
+        let create = opcode::MkDirAt::new(HERE, name.as_ptr()).mode(DIRECTORY_MODE).build();
         match self.on_paths(create, [name]).await {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
                 match self.metadata(path).await {
@@ -71,6 +72,10 @@ impl Shard {
 
     pub(crate) async fn remove_dir_all(self: &Rc<Self>, path: &Path) -> io::Result<()> {
         on_thread(path, remove_tree).await
+    }
+
+    pub(crate) async fn close_to_others(self: &Rc<Self>, path: &Path) -> io::Result<bool> {
+        on_thread(path, close_to_others).await
     }
 
     /// Runs an operation that points to `paths` and to nothing else.

@@ -13,7 +13,7 @@ use io_uring::types::{Fd, FsyncFlags};
 use rustix::fs::OFlags;
 
 use super::Shard;
-use crate::linux::{OpenFile, c_path, is_any, open_flags, position};
+use crate::linux::{FILE_MODE, OpenFile, c_path, is_any, open_flags, position};
 use crate::metadata::OpenOptions;
 
 /// Reads and writes at most this much in one operation, well below the kernel's 2 GiB.
@@ -36,11 +36,11 @@ impl Deref for File {
     }
 }
 
-/// Opens `path`. Files are made with mode 0666 under the umask, as everywhere.
+/// Opens `path`. A new file gets [`FILE_MODE`] under the umask.
 pub(super) async fn open(shard: &Rc<Shard>, path: &Path, flags: OFlags) -> io::Result<OwnedFd> {
     let path = c_path(path)?;
     let open = opcode::OpenAt::new(Fd(libc::AT_FDCWD), path.as_ptr());
-    let open = open.flags((flags | OFlags::CLOEXEC).bits().cast_signed()).mode(0o666).build();
+    let open = open.flags((flags | OFlags::CLOEXEC).bits().cast_signed()).mode(FILE_MODE).build();
     // SAFETY: the path is on the heap and belongs to the operation.
     unsafe { shard.start(open, path) }.descriptor().await
 }

@@ -26,6 +26,8 @@ pub(super) struct DiskCache {
     /// The number that names each file.
     files: RefCell<Lru<u64>>,
     next_file: Cell<u64>,
+    /// Files with lower numbers existed at the last [`DiskCache::expire`].
+    old_end: Cell<u64>,
     /// Whether the latest write found no space, or failed.
     is_failing: Cell<bool>,
 }
@@ -34,9 +36,9 @@ impl DiskCache {
     pub(super) fn new(reactor: &Reactor, root: PathBuf, share: Share) -> Self {
         let directory = root.join(format!("shard.{}", reactor.shard().0));
         let (files, share) = (RefCell::new(Lru::new(0)), RefCell::new(share));
-        let (next_file, is_failing) = Default::default();
+        let (next_file, old_end, is_failing) = Default::default();
         let (disk, device) = (reactor.disk(), Device::new(reactor, &root));
-        Self { disk, device, root, directory, share, files, next_file, is_failing }
+        Self { disk, device, root, directory, share, files, next_file, old_end, is_failing }
     }
 
     /// Returns how much it can be expected to hold.
@@ -145,6 +147,16 @@ impl DiskCache {
     pub(super) async fn yield_space(&self) {
         while self.bytes() > 0 && self.is_short_of_space() {
             let Some(file) = self.files.borrow_mut().pop() else { return };
+            self.remove(file).await;
+        }
+    }
+
+    /// Removes the files that existed at the previous call.
+    pub(super) async fn expire(&self) {
+        let old_end = self.old_end.replace(self.next_file.get());
+        let expired = self.files.borrow_mut().remove_if(|file| *file < old_end);
+        for file in expired {
+            self.device.admit_write(FILE_BYTES_MIN).await;
             self.remove(file).await;
         }
     }

@@ -247,6 +247,12 @@ impl Cache {
         self.disk.clear(self.reactor()).await;
     }
 
+    /// Removes the files that existed at the previous call. The cache does not learn which objects
+    /// another broker has deleted, so no block may stay for long.
+    pub async fn expire_disk(&self) {
+        self.disk.expire().await;
+    }
+
     /// Evicts files while their file system is nearly full.
     pub async fn yield_space(&self) {
         self.disk.yield_space().await;

@@ -27,6 +27,8 @@ pub(super) struct FileStore {
     permits: Rc<Semaphore>,
     /// The latest progress of any call.
     progressed: Cell<Instant>,
+    /// Whether the rights of other users to `root` were checked.
+    is_closed_to_others: Cell<bool>,
 }
 
 /// One operation on the store.
@@ -40,7 +42,8 @@ pub(super) struct Call {
 impl FileStore {
     pub(super) fn new(reactor: &Reactor, root: PathBuf, timeout: Duration) -> Rc<Self> {
         let (permits, progressed) = (Semaphore::new(CALLS_MAX).into(), Cell::new(reactor.now()));
-        Rc::new(Self { reactor: reactor.clone(), root, timeout, permits, progressed })
+        let (reactor, is_closed_to_others) = (reactor.clone(), Cell::new(false));
+        Rc::new(Self { reactor, root, timeout, permits, progressed, is_closed_to_others })
     }
 
     /// Runs `work` on `key` until it stalls. A system call cannot be cancelled, so the work goes on
@@ -111,6 +114,9 @@ impl Call {
     async fn write(&self, path: &Path, body: &[u8]) -> io::Result<()> {
         // A store that was moved must not be created again.
         self.disk.metadata(&self.store.root).await?;
+        if !self.store.is_closed_to_others.replace(true) {
+            self.disk.close_to_others(&self.store.root).await;
+        }
         self.disk.create_dir_all(path.parent().unwrap_or(&self.store.root)).await?;
         // An attempt that has timed out may still be writing.
         let temporary =

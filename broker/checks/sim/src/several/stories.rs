@@ -20,6 +20,7 @@ mod coordinator_below_min_isr;
 mod coordinator_is_cut_off;
 mod core_endpoints;
 mod default_replicas;
+mod deleted_records;
 mod distant_follower;
 mod elected_while_it_cuts;
 mod first_batch_is_refused;

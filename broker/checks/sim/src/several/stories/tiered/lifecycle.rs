@@ -6,6 +6,7 @@ use ringlane_reactor::sim::CrashKind;
 use super::*;
 use crate::client::admin::delete_records;
 use crate::several::object_store::audit;
+use crate::several::stories::deleted_records::{PATIENCE, SECRET, SETTINGS, holders};
 use crate::several::stories::put;
 
 fn with_two_remote_records() -> (Brokers, Rc<ObjectStore>) {
@@ -190,4 +191,17 @@ fn one_busy_shard_of_sixteen_has_the_whole_cache_and_both_whole_rates() {
     brokers.simulation.run_for(Duration::from_secs(75));
     store.denied.set(Some(".segment"));
     assert_eq!(committed(&mut brokers).len(), 5);
+}
+
+#[test]
+fn the_cache_loses_the_records_of_a_deleted_topic() {
+    let (mut brokers, _store) = cluster(1, 1, &SETTINGS);
+    put(&mut brokers, SECRET);
+    evict(&mut brokers, 1);
+    assert_eq!(committed(&mut brokers), [SECRET]);
+    brokers.simulation.run_for(Duration::from_secs(1));
+    assert!(holders(&brokers).iter().any(|file| file.contains("/remote.cache/")));
+    brokers.client(async |mut client| client.delete_topic(TOPIC).await).expect("it exists");
+    brokers.simulation.run_for(PATIENCE);
+    assert_eq!(holders(&brokers), [""; 0]);
 }

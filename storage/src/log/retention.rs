@@ -125,11 +125,10 @@ fn removable(segments: &[Facts], high_watermark: HighWatermark) -> usize {
     if count == segments.len() && active.len == 0 { count - 1 } else { count }
 }
 
-/// Returns how many complete segments end at the log's start or before. They cannot be read any
-/// more.
+/// Returns how many segments end at the log's start or before. They cannot be read any more. Unlike
+/// in Kafka, that includes the active one, so that an emptied log keeps no records on the disk.
 fn before_start(segments: &[Facts], log_start: LogStartOffset) -> usize {
-    let complete = &segments[..segments.len() - 1];
-    complete.iter().take_while(|segment| segment.end <= log_start.offset()).count()
+    segments.iter().take_while(|segment| segment.end <= log_start.offset()).count()
 }
 
 /// Returns how many of `removable` go so that `all` of the log still holds `retention_bytes`.

@@ -24,7 +24,7 @@ type Reason<'a> = &'a dyn Fn(&[Facts]) -> bool;
 fn model(segments: &[Facts], policy: Policy, start: i64, high_watermark: i64, now: i64) -> usize {
     let mut rest: Vec<Facts> = segments.to_vec();
     let reasons: [Reason<'_>; 3] = [
-        &|rest| rest.len() > 1 && rest[0].end.0 <= start,
+        &|rest| rest[0].end.0 <= start,
         &|rest| {
             let left: u64 = rest[1..].iter().map(|segment| segment.len).sum();
             policy.retention_bytes.is_some_and(|bytes| left >= bytes)

@@ -13,7 +13,7 @@ use super::records::fetch::KeptPlan;
 use super::records::produce::Produce;
 use crate::load::ClientSlot;
 use crate::partition::PartitionKey;
-use crate::security::{Operation, Principal, Session};
+use crate::security::{Operation, Principal, Proof, Session};
 use crate::shard::{DetachedSession, Shard};
 
 /// A consumer at the tail reads from memory, or a few batches from a file.
@@ -28,6 +28,8 @@ pub(crate) struct Peer {
     /// a port lists nothing, and the broker's own lists everything.
     pub(crate) is_at_core_endpoint: bool,
     session: RefCell<Rc<Session>>,
+    /// What its last login has proved.
+    pub(crate) proof: RefCell<Option<Box<Proof>>>,
     /// When its next request may be taken up, if it has used more than its quota.
     pub(crate) paused_until: Cell<Option<Instant>>,
     /// The end of the pause that its last request earned under `request_percentage`.
@@ -112,6 +114,7 @@ pub(crate) struct DetachedPeer {
     principal: Principal,
     mechanism: Option<&'static str>,
     is_token: bool,
+    proof: Option<Box<Proof>>,
     paused_until: Option<Instant>,
     over_quota_until: Instant,
     has_stale_metadata: bool,
@@ -129,6 +132,7 @@ impl DetachedPeer {
         let mut peer = Peer::new(address, listener.clone());
         peer.is_at_core_endpoint = self.is_at_core_endpoint;
         peer.set_session(Session { principal, address, listener, mechanism, is_token });
+        peer.proof.replace(self.proof);
         peer.paused_until.set(self.paused_until);
         peer.over_quota_until.set(self.over_quota_until);
         peer.has_stale_metadata.set(self.has_stale_metadata);
@@ -184,6 +188,7 @@ impl Peer {
             is_own_broker: false,
             is_at_core_endpoint: false,
             session: RefCell::new(Rc::new(Session::anonymous(address, listener))),
+            proof: RefCell::default(),
             paused_until: Cell::default(),
             has_stale_metadata: Cell::default(),
             has_refused_batch: Cell::default(),
@@ -242,6 +247,7 @@ impl Peer {
             principal,
             mechanism,
             is_token,
+            proof: self.proof.take(),
             paused_until: self.paused_until.get(),
             over_quota_until: self.over_quota_until.get(),
             has_stale_metadata: self.has_stale_metadata.get(),

@@ -4,7 +4,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_controller::{Extension, Outcome, RecordChange};
+use ringlane_controller::{ClusterImage, Extension, Outcome, RecordChange, RecordKind};
 use tracing::{debug, info};
 
 use crate::security::sasl::tokens;
@@ -26,6 +26,12 @@ pub(crate) async fn load(shard: &Rc<Shard>) -> Result<(), String> {
         }
     };
     shard.router.call_all(shard, job).await.into_iter().collect()
+}
+
+/// Returns, in constant time, whether two images may have different passwords or tokens.
+pub(super) fn differ(one: &ClusterImage, other: &ClusterImage) -> bool {
+    let kinds = [RecordKind::SCRAM_CREDENTIALS, RecordKind::DELEGATION_TOKENS];
+    kinds.into_iter().any(|kind| !one.record_table(kind).is_same(&other.record_table(kind)))
 }
 
 /// Tries once to store the initial users. Returns whether none remains.

@@ -77,9 +77,13 @@ pub(crate) async fn publish(shard: Rc<Shard>) {
         let before = shard.image.current();
         let deltas = compare(&shard, &before, &image, |_| true).await;
         let shared = deltas.clone();
+        let has_new_credentials = credentials::differ(&before, &image);
         let take = move |shard: &Rc<Shard>| {
             shard.authorizer.install(&acls);
             roles::take_roles(shard, &image, &shared);
+            if has_new_credentials {
+                shard.sasl.credentials_changed.notify_all();
+            }
             std::future::ready(())
         };
         shard.router.call_all(&shard, take).await;

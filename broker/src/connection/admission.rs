@@ -9,7 +9,7 @@ use tracing::{debug, info};
 
 use super::logins::{EVICTED, PendingLogin};
 use crate::apis::Peer;
-use crate::security::{Principal, Session};
+use crate::security::{Principal, Proof, Session};
 use crate::shard::Shard;
 
 pub(super) const LOGIN_TIMEOUT: &str = "ringlane.security.login.timeout.ms";
@@ -110,6 +110,7 @@ fn identify(
         let session = Session { principal, mechanism: Some(SSL), ..(*anonymous).clone() };
         shard.audit.login(&session);
         peer.set_session(session);
+        peer.proof.replace(accepted.chain.clone().map(Proof::Certificate).map(Box::new));
     }
     shard.metrics.tls_handshakes.increment();
     Ok(())

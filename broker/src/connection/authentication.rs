@@ -23,12 +23,12 @@ use ringlane_wire::{ApiKey, ErrorCode};
 use crate::apis::Peer;
 use crate::peers::is_preamble;
 use crate::security::sasl::Listener;
-use crate::security::{Principal, Session};
+use crate::security::{Principal, Proof, Session};
 use crate::shard::Shard;
 
 use exchange::Exchange;
 use framing::{Frame, Reply};
-use outcome::{Failure, Login, Progress, Provisional};
+use outcome::{Failure, Login, Progress};
 
 /// The longest login takes six: two ApiVersions, the handshake, and three Kerberos tokens.
 const FRAMES_BEFORE_LOGIN_MAX: u8 = 10;
@@ -36,7 +36,7 @@ const FRAMES_BEFORE_LOGIN_MAX: u8 = 10;
 /// Keeps deadlines from overflowing, here and in clients that convert them to nanoseconds.
 const SESSION_MS_MAX: i64 = 10 * 365 * 86_400_000;
 
-const OUTDATED: &str =
+pub(super) const OUTDATED: &str =
     "the client logged in while this node was starting, with a credential that is no longer valid";
 
 /// What the connection does with a frame.
@@ -60,7 +60,7 @@ pub(super) struct Authentication {
     exchange: Option<Box<Exchange>>,
     is_authenticated: bool,
     session_end: Option<Instant>,
-    provisional: Option<Box<Provisional>>,
+    is_provisional: bool,
 }
 
 /// A complete login, on its way to another shard.
@@ -81,14 +81,14 @@ impl Authentication {
             exchange: None,
             is_authenticated: false,
             session_end: None,
-            provisional: None,
+            is_provisional: false,
         }
     }
 
     /// Returns `None` while a login or its confirmation is under way.
     pub(super) fn detach(&self) -> Option<DetachedLogin> {
         let Self { has_bare_tokens, session_end, .. } = *self;
-        (self.is_authenticated && self.exchange.is_none() && self.provisional.is_none())
+        (self.is_authenticated && self.exchange.is_none() && !self.is_provisional)
             .then_some(DetachedLogin { has_bare_tokens, session_end })
     }
 
@@ -117,7 +117,7 @@ impl Authentication {
         if is_login {
             return Box::pin(self.log_in(frame)).await;
         }
-        if self.provisional.is_some() && !is_preamble(frame) && !Box::pin(self.confirm()).await {
+        if self.is_provisional && !is_preamble(frame) && !Box::pin(self.confirm()).await {
             return close(OUTDATED);
         }
         if self.session_end.is_some_and(|end| end <= self.shard.reactor.now()) {
@@ -127,15 +127,12 @@ impl Authentication {
         Step::Pass
     }
 
-    /// For a node's connection, whose frames no longer come here. Returns the reason to close it
-    /// if its provisional login proves invalid, and otherwise never returns.
-    pub(super) async fn revoked(&mut self) -> &'static str {
-        if self.confirm().await { std::future::pending().await } else { OUTDATED }
-    }
-
-    async fn confirm(&mut self) -> bool {
-        let Some(login) = self.provisional.take() else { return true };
-        scram::confirm(&self.shard, &login).await
+    /// Returns whether the login is valid. For a provisional one, that waits for current metadata.
+    pub(super) async fn confirm(&mut self) -> bool {
+        let is_provisional = std::mem::take(&mut self.is_provisional);
+        let proof = self.peer.proof.borrow().clone().filter(|_| is_provisional);
+        let Some(Proof::Password(proof)) = proof.as_deref() else { return true };
+        scram::confirm(&self.shard, proof).await
     }
 
     async fn log_in(&mut self, frame: &Bytes) -> Step {
@@ -233,7 +230,8 @@ impl Authentication {
         let lifetime_ms = lifetime_ms.map(|ms| ms.clamp(1, SESSION_MS_MAX));
         self.session_end =
             lifetime_ms.map(|ms| shard.reactor.now() + Duration::from_millis(ms.unsigned_abs()));
-        self.provisional = login.provisional;
+        self.is_provisional = login.is_provisional;
+        self.peer.proof.replace(login.proof);
         // Without SaslAuthenticate, a Kerberos client expects no response to its last token.
         if self.has_bare_tokens && enabled.mechanism == Mechanism::Gssapi {
             return Step::Respond(Vec::new());

@@ -21,6 +21,9 @@ const LINGER: Duration = Duration::from_millis(100);
 /// Bounds the whole wait where produces may never end.
 const URGENT_MAX: Duration = Duration::from_millis(500);
 
+/// How long a change of credentials may keep a connection open that is to be closed.
+const CREDENTIAL_CHANGE_MAX: Duration = Duration::from_secs(10);
+
 /// How long the fetches of a client that has ended its side go on waiting for records.
 const HALF_CLOSED_FETCH_WAIT: Duration = Duration::from_secs(5);
 
@@ -61,6 +64,22 @@ pub(super) async fn finish_first_request(connection: &Connection) {
     {
         reactor.sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Waits for the response to a request that may have revoked the connection's own login. Its client
+/// cannot log in again to ask for the result.
+pub(super) async fn finish_credential_change(connection: &Connection) {
+    let reactor = &connection.shard.reactor;
+    let is_owed =
+        || connection.answers.borrow().iter().any(|it| it.measured.may_change_credentials());
+    if !is_owed() {
+        return;
+    }
+    let deadline = reactor.now() + CREDENTIAL_CHANGE_MAX;
+    while is_owed() && reactor.now() < deadline {
+        reactor.sleep(POLL_INTERVAL).await;
+    }
+    reactor.sleep(LINGER).await;
 }
 
 /// Returns when the client has its produce responses, has left, or does not read them. No request

@@ -16,6 +16,7 @@ mod peer;
 pub(crate) mod priority;
 mod proxy;
 mod responses;
+mod revocation;
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::VecDeque;
@@ -28,7 +29,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ringlane_isr::{Sent, Window, WindowLimits};
-use ringlane_reactor::{Either, Instant, Notify, Part, Priority, ShardId, Stream as Socket, race};
+use ringlane_reactor::{
+    Either, Instant, Notify, Part, Priority, Queue, ShardId, Stream as Socket, Task, race,
+};
 use ringlane_transport::Stream;
 use ringlane_wire::frame::FrameAssembler;
 use tracing::{debug, info};
@@ -89,6 +92,8 @@ struct Connection {
     refused: RefCell<Option<String>>,
     /// Until the SASL login is complete.
     login: RefCell<Option<Login>>,
+    /// Closes it when the credential of its last login is revoked.
+    revocation: RefCell<Option<Task<()>>>,
     /// `None` once it has moved from the shard that accepted it.
     ticket: Option<Rc<Ticket>>,
     /// Whether the reader is in the middle of submitting a produce's batches.
@@ -137,6 +142,19 @@ impl Connection {
             _request: request,
         });
         self.pushed.notify_all();
+    }
+
+    /// Makes the connection end with the credential of its last login.
+    fn watch_credential(&self) {
+        let watch = self.peer.proof.borrow().clone().map(|proof| {
+            let (shard, listener) = (self.shard.clone(), self.listener.clone());
+            let account = self.account.clone();
+            let watching = async move {
+                account.close(revocation::revoked(&shard, &listener, *proof, false).await);
+            };
+            self.shard.reactor.spawn(Queue::Client, watching)
+        });
+        self.revocation.replace(watch);
     }
 
     fn login_limits(&self) -> Option<LoginLimits> {
@@ -261,6 +279,7 @@ async fn serve(
         account,
         peer: client,
         login: RefCell::new(login),
+        revocation: RefCell::default(),
         ticket,
         is_appending: Cell::new(false),
         idle_writer: RefCell::default(),
@@ -277,16 +296,19 @@ async fn serve(
     if inbound.moves > 0 {
         connection.account.first_response.set(FirstResponse::Sent);
     }
+    connection.watch_credential();
     let end = match exchange(&connection, inbound).await {
         // Brokers are not bounded as clients are: an overload must not shrink the ISR.
         End::Peer(preamble, link, sasl) => {
             drop(counted);
-            let session = connection.peer.session();
+            let (session, proof) =
+                (connection.peer.session(), connection.peer.proof.borrow().clone());
+            connection.revocation.take();
             // Boxed, because a client's connection needs a fifth of its memory.
             let ticket = connection.ticket.clone().expect("a first frame precedes any move");
             // Its descriptor would stay open after the link has moved to another shard.
             drop(connection);
-            Box::pin(peer::serve(shard, session, sasl, &preamble, *link, &ticket)).await;
+            Box::pin(peer::serve(shard, session, sasl, proof, &preamble, *link, &ticket)).await;
             return None;
         }
         End::Migrates(to, inbound) => {
@@ -343,6 +365,8 @@ async fn told_to_close(connection: &Connection) -> End {
     let closure = connection.account.closed().await;
     if closure.is_urgent {
         Box::pin(closing::finish_first_request(connection)).await;
+    } else {
+        Box::pin(closing::finish_credential_change(connection)).await;
     }
     // Some of its batches would be appended without a response. Only a full mailbox prolongs this.
     while connection.is_appending.get() {
@@ -549,6 +573,7 @@ async fn authenticate(connection: &Connection, sasl: &mut Authentication, frame:
     }
     if sasl.is_authenticated() {
         connection.login.take();
+        connection.watch_credential();
     }
     false
 }

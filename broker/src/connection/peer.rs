@@ -6,14 +6,15 @@ use std::rc::Rc;
 use ringlane_reactor::{Priority, Queue, race};
 use tracing::{debug, info, warn};
 
-use super::authentication::Authentication;
+use super::authentication::{Authentication, OUTDATED};
 use super::limits::Ticket;
+use super::revocation;
 use crate::peers::{
     Link, Purpose, accept, answer_witness, authorize_node, call_back, node_revoked,
     serve_controller,
 };
 use crate::replication;
-use crate::security::Session;
+use crate::security::{Proof, Session};
 use crate::shard::Shard;
 
 /// Serves a connection that began with `preamble`, while its login is valid and its principal has
@@ -22,6 +23,7 @@ pub(super) async fn serve(
     shard: Rc<Shard>,
     session: Rc<Session>,
     sasl: Option<Box<Authentication>>,
+    proof: Option<Box<Proof>>,
     preamble: &[u8],
     link: Link,
     ticket: &Ticket,
@@ -31,8 +33,14 @@ pub(super) async fn serve(
     }
     Priority::from(Queue::Controller).adopt();
     let login_revoked = async {
-        let Some(mut sasl) = sasl else { return std::future::pending().await };
-        let reason = sasl.revoked().await;
+        let Some(proof) = proof else { return std::future::pending().await };
+        let reason = if let Some(mut sasl) = sasl
+            && !sasl.confirm().await
+        {
+            OUTDATED
+        } else {
+            revocation::revoked(&shard, &session.listener, *proof, true).await
+        };
         warn!(peer = %session.address.ip(), "connection closed: {reason}");
     };
     let revoked = race(login_revoked, node_revoked(&shard, &session));

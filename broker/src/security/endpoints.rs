@@ -14,6 +14,12 @@ pub(crate) fn all(image: &ClusterImage) -> impl Iterator<Item = (&str, Endpoint)
     image.records(KIND).filter_map(|(key, value)| Some((str::from_utf8(key).ok()?, decode(value)?)))
 }
 
+/// Returns the names of the endpoints that write as one of the selected users.
+pub(crate) fn of_users(image: &ClusterImage, is_selected: &dyn Fn(&str) -> bool) -> Vec<String> {
+    let is_theirs = |it: &Endpoint| it.principal().strip_prefix("User:").is_some_and(is_selected);
+    all(image).filter(|(_, endpoint)| is_theirs(endpoint)).map(|(name, _)| name.into()).collect()
+}
+
 /// Returns a change that fails if the endpoint is no longer as in `image`, so that a rotation
 /// cannot undo a concurrent revocation.
 pub(crate) fn put(image: &ClusterImage, name: &str, endpoint: &Endpoint) -> RecordChange {

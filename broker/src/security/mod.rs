@@ -3,11 +3,13 @@
 pub(crate) mod audit;
 mod authorizer;
 pub(crate) mod endpoints;
+mod proof;
 pub(crate) mod sasl;
 mod session;
 
 pub(crate) use audit::Audit;
 pub(crate) use authorizer::Authorizer;
+pub(crate) use proof::{PasswordProof, Proof};
 pub use ringlane_acl::{
     Acl, AclFilter, AclIndex, Decision, InvalidAcl, Operation, Operations, PatternFilter,
     PatternType, Permission, Policy, Principal, Resource, ResourceType, Subject, WILDCARD,

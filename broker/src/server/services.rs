@@ -26,6 +26,7 @@ use crate::config::BrokerConfig;
 use crate::config::http::{HttpListener, TLS_LISTENER, second_address};
 use crate::connection::limits::{self, Ticket};
 use crate::registry::{self, ShardAccess};
+use crate::security::sasl::users;
 use crate::shard::Shard;
 use crate::start_error::{StartError, failed};
 
@@ -213,6 +214,10 @@ impl Service {
         cluster.login_quota = Some(Rc::new(move |address| {
             let shard = shard.clone();
             Box::pin(async move { limits::check_address_rate(&shard, address).await.is_ok() })
+        }));
+        let shard = self.shard.clone();
+        cluster.password_stamp = Some(Rc::new(move |user| {
+            users::stamp(&shard.image.borrow(), user, shard.reactor.wall_clock_ms())
         }));
         let properties = self.shard.config.mechanism_properties(&access.listener, "OAUTHBEARER");
         if let Some(claim) = properties.non_empty("sasl.oauthbearer.sub.claim.name") {

@@ -1,7 +1,8 @@
 //! Stores that change while the broker runs.
 
-use std::io::{Read, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
+use std::process::{Command, Stdio};
 
 use super::site::{AUTHORIZER, STORES, Site, logged, wait_for_log};
 use crate::support::broker::{Launch, wait_until};
@@ -76,4 +77,38 @@ fn a_node_without_a_usable_certificate_does_not_start() {
         let (status, log) = site.launch(1, &settings).ended();
         assert!(!status.success() && log.contains(cause), "{log}");
     }
+}
+
+#[test]
+fn a_certificate_that_leaves_the_trust_store_loses_its_connections() {
+    let Some(site) = Site::new() else { return };
+    site.pki.run("ca other; issue guest other /CN=guest; cat ca.crt other.crt > trust");
+    let (node, at) = site.start(&format!(
+        "{STORES}listeners=SSL://127.0.0.1:0\nssl.truststore.location=trust
+         ringlane.rest.listener=https://127.0.0.1:0\nlistener.name.https.ssl.client.auth=required"
+    ));
+    let rest = logged(&node, "rest: https://");
+    let connect = |address: &str, user: &str| {
+        let mut client = Command::new("openssl");
+        client.args(["s_client", "-connect", address, "-cert", &format!("{user}.pem")]);
+        client.current_dir(&site.pki.0).stdin(Stdio::piped()).stderr(Stdio::null());
+        client.stdout(Stdio::piped()).spawn().expect("OpenSSL starts")
+    };
+    let [mut kept, kafka, mut http] =
+        [(&at, "alice"), (&at, "guest"), (&rest, "guest")].map(|(at, user)| connect(at, user));
+    wait_until("both have logged in", || {
+        (metric(&node, "tls_handshakes_total") == 2).then_some(())
+    });
+    let request = b"GET /topics HTTP/1.1\r\nHost: localhost\r\n\r\n";
+    http.stdin.as_mut().expect("a pipe").write_all(request).expect("it reads");
+    let mut lines = BufReader::new(http.stdout.as_mut().expect("a pipe")).lines();
+    assert!(lines.any(|line| line.is_ok_and(|line| line.starts_with("HTTP/1.1"))));
+    site.pki.run("cp ca.crt next; mv next trust");
+    for mut client in [kafka, http] {
+        wait_until("the connection is closed", || client.try_wait().expect("a child"));
+    }
+    wait_for_log(&node, "the new trust store rejects its certificate");
+    assert!(kept.try_wait().expect("a child").is_none());
+    drop(kept.stdin.take());
+    kept.wait().expect("a child");
 }

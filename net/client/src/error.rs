@@ -141,6 +141,12 @@ impl Error {
         }
     }
 
+    /// Whether the broker lacks the API or the call, as Kafka or an older release may.
+    pub fn is_unsupported(&self) -> bool {
+        matches!(self, Self::Unsupported { .. })
+            || self.code() == Some(ErrorCode::UNSUPPORTED_VERSION)
+    }
+
     /// Whether one side rejected the other's certificate or TLS settings.
     pub fn is_tls_failure(&self) -> bool {
         matches!(self, Self::Protocol { reason, .. } if reason.starts_with("TLS handshake failed"))

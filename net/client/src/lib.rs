@@ -58,6 +58,7 @@ pub mod route;
 pub mod share;
 pub mod transactions;
 mod trouble;
+pub mod users;
 mod versions;
 pub mod webhooks;
 

@@ -18,7 +18,7 @@ use ringlane_reactor::{
     race,
 };
 use ringlane_transport::http1::{Hangup, Io};
-use ringlane_transport::{Acceptor, Stream};
+use ringlane_transport::{Acceptor, ClientChain, Stream};
 use tracing::{debug, warn};
 
 use crate::body::{Outgoing, RequestBody, ResponseBody};
@@ -313,12 +313,13 @@ impl Server {
         };
         if permit.is_none() {
             socket.shutdown();
-        } else if let Either::First(Some((stream, peer))) =
+        } else if let Either::First(Some((stream, peer, chain))) =
             race(self.secure(socket.clone()), self.shutdown()).await
         {
             let io = Io::new(stream.clone()).with_send_bytes_max(SEND_BYTES_MAX);
             state.meter.get_or_init(|| Meter { socket, traffic: io.traffic() });
             let watching = race(self.idle_timeout(&state), state.confirm_all());
+            let watching = race(watching, self.distrusted(chain));
             race(self.serve_requests(io, &peer, &state), watching).await;
             state.try_confirm();
             stream.close(&self.reactor).await;
@@ -352,15 +353,25 @@ impl Server {
         }
     }
 
-    async fn secure(&self, socket: Socket) -> Option<(Stream, Peer)> {
+    async fn secure(&self, socket: Socket) -> Option<(Stream, Peer, Option<ClientChain>)> {
         let address = socket.peer();
         let Some(acceptor) = &self.config.tls else {
-            return Some((socket.into(), Peer { address, is_encrypted: false, subject: None }));
+            let peer = Peer { address, is_encrypted: false, subject: None };
+            return Some((socket.into(), peer, None));
         };
         let mut deadline = self.reactor.now() + self.config.idle_timeout;
         let accepted = acceptor.accept(&self.reactor, socket, &mut deadline).await;
         let accepted = accepted.inspect_err(|error| debug!(%address, "HTTPS: {error}")).ok()?;
-        Some((accepted.stream, Peer { address, is_encrypted: true, subject: accepted.subject }))
+        let peer = Peer { address, is_encrypted: true, subject: accepted.subject };
+        Some((accepted.stream, peer, accepted.chain))
+    }
+
+    /// Returns once a new trust store rejects the client's certificate.
+    async fn distrusted(&self, chain: Option<ClientChain>) {
+        match self.config.tls.as_ref().zip(chain) {
+            Some((acceptor, chain)) => acceptor.distrusted(&self.reactor, chain).await,
+            None => pending().await,
+        }
     }
 
     /// Returns once the connection has neither a request nor progress in a response for too long.

@@ -38,4 +38,4 @@ pub use provider::{ProviderEndpoint, strimzi};
 pub use ringlane_properties::Properties;
 pub use stores::TlsSource;
 pub use stream::{Chunk, DetachedStream, Stream};
-pub use tls::{Accepted, Acceptor, TlsContext, TlsRole};
+pub use tls::{Accepted, Acceptor, ClientChain, TlsContext, TlsRole};

@@ -111,6 +111,11 @@ impl Endpoint {
         &self.topic
     }
 
+    /// Returns whom it writes as: `User:github`.
+    pub fn principal(&self) -> &str {
+        &self.principal
+    }
+
     /// Returns whether both take the same secret, and write alike.
     pub fn is_same(&self, other: &Self) -> bool {
         (&self.topic, &self.principal, self.scheme, &self.verifier)

@@ -15,6 +15,9 @@ use ringlane_wire::ErrorCode;
 /// Counts a login from an address, and returns whether its quota allows it.
 pub type LoginQuota = Rc<dyn Fn(IpAddr) -> Pin<Box<dyn Future<Output = bool>>>>;
 
+/// Returns bytes that change whenever the valid passwords of a user do.
+pub type PasswordStamp = Rc<dyn Fn(&str) -> Vec<u8>>;
+
 /// The listener through which a service acts.
 #[derive(Clone)]
 #[non_exhaustive]
@@ -33,6 +36,9 @@ pub struct Cluster {
     pub subject_claim: String,
     /// The broker sees only its own address in a login, so the service charges the caller's.
     pub login_quota: Option<LoginQuota>,
+    /// A session logs in again when this changes, because a service does not ask a broker about
+    /// every request.
+    pub password_stamp: Option<PasswordStamp>,
 }
 
 /// What a caller logs in with. It has no `Debug`, to stay out of logs.
@@ -113,12 +119,17 @@ impl Cluster {
             mechanisms: Vec::new(),
             subject_claim: "sub".to_owned(),
             login_quota: None,
+            password_stamp: None,
         }
     }
 
     /// Whether callers must log in.
     pub fn needs_login(&self) -> bool {
         !self.mechanisms.is_empty()
+    }
+
+    pub(crate) fn stamp_of(&self, user: Option<&str>) -> Vec<u8> {
+        self.password_stamp.as_ref().zip(user).map(|(stamp, user)| stamp(user)).unwrap_or_default()
     }
 
     /// Tries each mechanism that fits `credentials`: a user may exist for only one of them.

@@ -8,6 +8,6 @@ mod cluster;
 mod guard;
 mod sessions;
 
-pub use cluster::{Cluster, Credentials, LoginError, LoginQuota};
+pub use cluster::{Cluster, Credentials, LoginError, LoginQuota, PasswordStamp};
 pub use guard::{Guard, Rejection, forwarded, public_authority};
 pub use sessions::{SESSION_HEADER, Session, Sessions};

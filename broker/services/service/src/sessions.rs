@@ -38,7 +38,7 @@ const LOGIN_WAIT: Duration = Duration::from_secs(5);
 const LOGIN_BACKOFF: Duration = Duration::from_millis(20);
 
 /// A client is dropped at this age, with its connections and metadata. The next request logs in
-/// again, which also ends the session of a changed password or an expired token.
+/// again, which also ends the session of a token that its provider has revoked.
 const CLIENT_AGE_MAX: Duration = Duration::from_secs(120);
 const SWEEP_INTERVAL: Duration = Duration::from_secs(30);
 
@@ -61,6 +61,8 @@ struct Entry {
     dialer: Dialer,
     /// With the time of its login.
     client: RefCell<Option<(Instant, Client)>>,
+    /// The user's [`Cluster::password_stamp`] from before that login.
+    stamp: RefCell<Vec<u8>>,
     started_at: Instant,
     /// That of its token, by the wall clock.
     expires_ms: Option<i64>,
@@ -178,11 +180,15 @@ impl Sessions {
     async fn resume(&self, entry: &Entry) -> Result<Client, LoginError> {
         let now = self.cluster.reactor.now();
         entry.used_at.set(now);
-        if let Some((_, client)) = entry.client.borrow().clone() {
+        let stamp = self.cluster.stamp_of(entry.user.as_deref());
+        if *entry.stamp.borrow() == stamp
+            && let Some((_, client)) = entry.client.borrow().clone()
+        {
             return Ok(client);
         }
         let client = self.cluster.connect(entry.dialer.clone()).await?;
         entry.client.replace(Some((now, client.clone())));
+        entry.stamp.replace(stamp);
         Ok(client)
     }
 
@@ -195,6 +201,7 @@ impl Sessions {
         let address = request.extensions().get::<Peer>().map(|peer| peer.address.ip());
         let _in_progress = self.admit_login(address).await?;
         let user = credentials.user(&self.cluster.subject_claim);
+        let stamp = RefCell::new(self.cluster.stamp_of(user.as_deref()));
         let client = Box::pin(self.cluster.log_in(credentials)).await;
         if let Some(address) = address {
             self.log(address, user.as_deref(), client.as_ref().err());
@@ -206,6 +213,7 @@ impl Sessions {
             user: user.clone(),
             dialer: client.dialer().clone(),
             client: RefCell::new(Some((now, client.clone()))),
+            stamp,
             started_at: now,
             expires_ms: credentials.expiry_ms(),
             used_at: Cell::new(now),

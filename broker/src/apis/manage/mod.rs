@@ -12,6 +12,7 @@ mod registry;
 mod remote;
 pub(crate) mod rest;
 mod share;
+mod users;
 pub(crate) mod webhooks;
 
 use ringlane_client::manage::Call;
@@ -97,6 +98,8 @@ calls! {
     remote::restore, Alter;
     remote::take_over, Alter;
     rest::consumer, ClusterAction;
+    users::describe, Alter;
+    users::rotate, Alter;
     webhooks::create, Alter;
     webhooks::deliveries, Describe;
     webhooks::list, Describe;

@@ -1,26 +1,29 @@
 //! AlterUserScramCredentials (KIP-554): sets and deletes credentials. The client salts passwords.
-//! One user's changes succeed or fail together.
+//! One user's changes succeed or fail together. Deleting a user's last credential also revokes the
+//! user's delegation tokens and webhook endpoints.
 
 use ringlane_controller::{ClusterImage, RecordChange};
 use ringlane_sasl::scram::{Credential, Hash, ITERATIONS_MAX, ITERATIONS_MIN};
-use ringlane_sorted::SortedMap;
+use ringlane_sorted::{SortedMap, SortedSet};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse,
     AlterUserScramCredentialsResult, ScramCredentialUpsertion,
 };
 use serde_json::{Value, json};
+use tracing::info;
 
 use super::credentials::{catch_up, commit};
 use crate::apis::{Handled, Request};
-use crate::security::sasl::users;
-use crate::security::{Operation, Principal, Resource};
+use crate::security::sasl::{tokens, users};
+use crate::security::{Operation, Principal, Resource, endpoints};
 
 /// For a user name and for a salt.
 const FIELD_BYTES_MAX: usize = 1024;
 
 /// Keeps one Raft entry small.
 const USERS_PER_COMMAND: usize = 200;
+const REVOCATIONS_PER_COMMAND: usize = 1000;
 
 type Refusal = (ErrorCode, Option<&'static str>);
 
@@ -35,7 +38,7 @@ pub(in crate::apis) async fn handle(request: Request) -> Handled {
     let message: AlterUserScramCredentialsRequest = request.decode()?;
     let is_allowed = request.authorize(Operation::Alter, Resource::CLUSTER);
     let mut state = if is_allowed { Ok(()) } else { Err(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) };
-    if is_allowed && !message.deletions.is_empty() {
+    if is_allowed {
         state = catch_up(&request).await;
     }
     let mut results = Vec::new();
@@ -48,8 +51,11 @@ pub(in crate::apis) async fn handle(request: Request) -> Handled {
         });
         let plans: Vec<_> = plans.collect();
         let changes: Vec<_> = plans.iter().flatten().flatten().cloned().collect();
+        let accepted = chunk.iter().zip(&plans).filter(|(_, plan)| plan.is_ok());
+        let deleted = accepted.filter(|((user, all), _)| deletes_user(&image, user, all));
+        let deleted: SortedSet<&str> = deleted.map(|((user, _), _)| *user).collect();
         if !changes.is_empty() {
-            state = commit(&request, changes).await;
+            state = store(&request, changes, &deleted).await;
         }
         for ((user, alterations), plan) in chunk.iter().zip(plans) {
             let committed = (state.err().unwrap_or(ErrorCode::NONE), None);
@@ -63,6 +69,52 @@ pub(in crate::apis) async fn handle(request: Request) -> Handled {
         }
     }
     request.answer(&AlterUserScramCredentialsResponse { throttle_time_ms: 0, results })
+}
+
+/// Commits `changes`, which delete the last credentials of the users in `deleted`.
+async fn store(
+    request: &Request,
+    changes: Vec<RecordChange>,
+    deleted: &SortedSet<&str>,
+) -> Result<(), ErrorCode> {
+    // First, because after a failure in between nobody could delete the user again.
+    revoke_dependents(request, deleted).await?;
+    commit(request, changes).await?;
+    // The users may have created tokens meanwhile. From now on they cannot.
+    revoke_dependents(request, deleted).await
+}
+
+/// Deletes the delegation tokens and the webhook endpoints of `users`.
+async fn revoke_dependents(request: &Request, users: &SortedSet<&str>) -> Result<(), ErrorCode> {
+    if users.is_empty() {
+        return Ok(());
+    }
+    let (image, is_selected) = (request.shard.image.current(), |user: &str| users.contains(&user));
+    let mut changes = tokens::revocations(&image, &is_selected);
+    let (tokens, names) = (changes.len(), endpoints::of_users(&image, &is_selected));
+    changes.extend(names.iter().filter_map(|name| endpoints::delete(&image, name)));
+    if changes.is_empty() {
+        return Ok(());
+    }
+    let mut result = Ok(());
+    for chunk in changes.chunks(REVOCATIONS_PER_COMMAND) {
+        if result.is_ok() {
+            result = commit(request, chunk.to_vec()).await;
+        }
+    }
+    let users = Vec::from_iter(users.iter());
+    let details = || json!({"users": users, "revoke_tokens": tokens, "revoke_endpoints": names});
+    request.audit(Resource::CLUSTER, result.err().unwrap_or(ErrorCode::NONE), details);
+    result.inspect(|()| {
+        info!("revoked {tokens} delegation tokens and the endpoints {names:?} of users {users:?}");
+    })
+}
+
+/// Returns whether `alterations` leave the user without a credential.
+fn deletes_user(image: &ClusterImage, user: &str, alterations: &[Alteration<'_>]) -> bool {
+    let is_deleted = |hash: Hash| alterations.iter().any(|one| one.mechanism == hash.code());
+    let stays = |hash: Hash| !is_deleted(hash) && users::credential(image, user, hash).is_some();
+    alterations.iter().all(|one| one.upsertion.is_none()) && !Hash::ALL.into_iter().any(stays)
 }
 
 fn by_user<'a>(
@@ -101,9 +153,14 @@ fn plan(
                  delete credentials of one user.";
             return Err((ErrorCode::DUPLICATE_RESOURCE, Some(message)));
         }
+        let present = users::credential(image, user, hash);
         let change = match upsertion {
-            Some(upsertion) => users::put(user, hash, credential(hash, upsertion)?),
-            None if users::credential(image, user, hash).is_some() => users::delete(user, hash),
+            Some(upsertion) => {
+                let new = credential(hash, upsertion)?;
+                // An operator that sets it at each reconcile must not end a period of grace.
+                (present.as_ref() != Some(&new)).then(|| users::put(user, hash, new.into()))
+            }
+            None if present.is_some() => Some(users::delete(user, hash)),
             None => {
                 return Err((
                     ErrorCode::RESOURCE_NOT_FOUND,
@@ -113,7 +170,7 @@ fn plan(
         };
         changes.insert(hash, change);
     }
-    Ok(changes.into_values().collect())
+    Ok(changes.into_values().flatten().collect())
 }
 
 /// Refuses to delete the credential with which this node logs in to the others. Open connections

@@ -1,14 +1,17 @@
 //! CreateDelegationToken (KIP-48): issues a token for the caller, or for another user (KIP-373).
 
 use ringlane_batch::TopicId;
+use ringlane_controller::{ClusterImage, RecordChange};
 use ringlane_reactor::Reactor;
+use ringlane_sasl::scram::Hash;
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::{CreateDelegationTokenRequest, CreateDelegationTokenResponse};
 use serde_json::json;
 
-use super::credentials::{USER, check_token_session, commit, token_settings};
+use super::credentials::{ATTEMPTS_MAX, USER, check_token_session, commit, token_settings};
 use crate::apis::{Handled, Request};
 use crate::security::sasl::tokens::{self, Token};
+use crate::security::sasl::users;
 use crate::security::{Operation, Principal, Resource};
 
 pub(in crate::apis) async fn handle(request: Request) -> Handled {
@@ -67,12 +70,35 @@ async fn create(
         ..Token::default()
     };
     settings.issue(&mut token, shard.reactor.wall_clock_ms(), message.max_lifetime_ms);
-    let (image, hmac) = (shard.image.current(), settings.hmac(&token.id));
-    if !tokens::has_room(&image, &token) {
+    let hmac = settings.hmac(&token.id);
+    for _ in 0..ATTEMPTS_MAX {
+        match commit(request, plan(request, &shard.image.current(), &token, &hmac)?).await {
+            Err(ErrorCode::INVALID_UPDATE_VERSION) => {}
+            result => return result.map(|()| (token, hmac)),
+        }
+    }
+    Err(ErrorCode::REQUEST_TIMED_OUT)
+}
+
+/// The changes fail if the requester was deleted through another broker, where the deletion could
+/// not revoke a token that did not exist yet.
+fn plan(
+    request: &Request,
+    image: &ClusterImage,
+    token: &Token,
+    hmac: &[u8],
+) -> Result<Vec<RecordChange>, ErrorCode> {
+    let (initial, requester) = (request.shard.sasl.initial_users(), &token.requester);
+    let scram = request.session.mechanism.and_then(Hash::from_mechanism_name);
+    if scram.is_some_and(|hash| initial.stored_or_initial(image, requester, hash).is_none()) {
+        return Err(ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED);
+    }
+    if !tokens::has_room(image, token) {
         return Err(ErrorCode::POLICY_VIOLATION);
     }
-    commit(request, vec![tokens::change(&image, &hmac, Some(&token))]).await?;
-    Ok((token, hmac))
+    let mut changes = users::guards(image, requester);
+    changes.push(tokens::change(image, hmac, Some(token)));
+    Ok(changes)
 }
 
 /// Kafka gives tokens ids of the same form as topics.

@@ -13,7 +13,7 @@ use crate::security::sasl::tokens::{self, Tokens};
 pub(super) const USER: &str = "User";
 
 /// How often a change of a token starts over after a concurrent one.
-const ATTEMPTS_MAX: usize = 16;
+pub(super) const ATTEMPTS_MAX: usize = 16;
 
 /// Commits `changes`, and waits until this broker has applied them.
 pub(super) async fn commit(request: &Request, changes: Vec<RecordChange>) -> Result<(), ErrorCode> {

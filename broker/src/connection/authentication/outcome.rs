@@ -2,8 +2,9 @@
 
 use std::io;
 
-use ringlane_sasl::scram::{Credential, Hash};
 use ringlane_sasl::{ClientError, Mechanism, Rejection};
+
+use crate::security::Proof;
 
 pub(super) enum Progress {
     Challenge(Vec<u8>),
@@ -20,14 +21,9 @@ pub(super) struct Login {
     pub(super) expiry_ms: Option<i64>,
     /// The server's final message.
     pub(super) last_token: Vec<u8>,
-    pub(super) provisional: Option<Box<Provisional>>,
-}
-
-/// A SCRAM login that was checked during startup, when the metadata may have been outdated.
-pub(super) struct Provisional {
-    pub(super) user: String,
-    pub(super) hash: Hash,
-    pub(super) credential: Credential,
+    pub(super) proof: Option<Box<Proof>>,
+    /// Whether it was checked during startup, when the metadata may have been outdated.
+    pub(super) is_provisional: bool,
 }
 
 #[derive(Debug, thiserror::Error)]

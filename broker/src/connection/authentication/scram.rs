@@ -11,7 +11,10 @@ use std::time::Duration;
 use ringlane_sasl::Rejection;
 use ringlane_sasl::scram::{ClientFirst, Credential, Hash, Nonce, Server};
 
-use super::outcome::{Failure, Login, Provisional};
+use super::outcome::{Failure, Login};
+use crate::connection::revocation::{Standing, standing_of_password};
+use crate::security::sasl::users::Passwords;
+use crate::security::{PasswordProof, Proof};
 use crate::shard::Shard;
 
 /// How long other users wait for a starting node before they have to connect again.
@@ -21,7 +24,8 @@ const STARTUP_WAIT: Duration = Duration::from_secs(3);
 pub(super) struct Challenged {
     hash: Hash,
     server: Server,
-    provisional: Option<Box<Provisional>>,
+    /// The credential in this node's settings, for a provisional login.
+    provisional: Option<Credential>,
 }
 
 impl Challenged {
@@ -33,13 +37,12 @@ impl Challenged {
     ) -> Result<(Self, Vec<u8>), Failure> {
         let (credential, provisional) = if shard.lifecycle.serving_gate.is_open() || first.is_token
         {
-            (current(shard, hash, &first).await?.0, None)
+            (current(shard, hash, &first).await?.0.current, None)
         } else if let Some(credential) = shard.sasl.initial_users().of_node(&first.user, hash) {
-            let user = first.user.clone();
-            (credential.clone(), Some(Box::new(Provisional { user, hash, credential })))
+            (credential.clone(), Some(credential))
         } else {
             let found = shard.reactor.timeout(STARTUP_WAIT, current(shard, hash, &first)).await;
-            (found.map_err(|_| undecided(&Rejection::UnknownUser))??.0, None)
+            (found.map_err(|_| undecided(&Rejection::UnknownUser))??.0.current, None)
         };
         let mut nonce = Nonce::default();
         shard.reactor.fill_secure(&mut nonce);
@@ -49,42 +52,43 @@ impl Challenged {
 
     pub(super) async fn finish(self, shard: &Shard, proof: &[u8]) -> Result<Login, Failure> {
         let Self { hash, server, provisional } = self;
-        if let Some(login) = &provisional {
-            let result = server.finish(proof, &login.credential);
-            let last_token = result.map_err(|rejection| undecided(&rejection))?;
-            let user = login.user.clone();
-            return Ok(Login { user, last_token, provisional, ..Login::default() });
+        let user = &server.client_first().user;
+        let proof_of = |credential: &Credential| {
+            let (user, credential) = (user.clone(), credential.clone());
+            let password = shard.sasl.initial_users().password(&credential);
+            Some(Box::new(Proof::Password(PasswordProof { user, hash, credential, password })))
+        };
+        if let Some(credential) = &provisional {
+            let last_token = server.finish(proof, credential).map_err(|it| undecided(&it))?;
+            let (user, proof) = (user.clone(), proof_of(credential));
+            return Ok(Login { user, last_token, proof, is_provisional: true, ..Login::default() });
         }
         // A second lookup, because the credential may have been revoked since the challenge.
-        let (credential, login) = current(shard, hash, server.client_first()).await?;
-        Ok(Login { last_token: server.finish(proof, &credential)?, ..login })
+        let (passwords, login) = current(shard, hash, server.client_first()).await?;
+        for (credential, _) in passwords.valid(shard.reactor.wall_clock_ms()) {
+            let last_token = match server.finish(proof, credential) {
+                Err(Rejection::WrongPassword) => continue,
+                finished => finished?,
+            };
+            let proof = login.proof.or_else(|| proof_of(credential));
+            return Ok(Login { last_token, proof, ..login });
+        }
+        Err(Rejection::WrongPassword.into())
     }
 }
 
-/// Waits for current metadata, and returns whether it has the password that `login` proved.
-pub(super) async fn confirm(shard: &Shard, login: &Provisional) -> bool {
+/// Waits for current metadata, and returns whether it has the password of a provisional login.
+pub(super) async fn confirm(shard: &Shard, proof: &PasswordProof) -> bool {
     shard.lifecycle.serving_gate.pass().await;
-    let (users, image) = (shard.sasl.initial_users(), shard.image.current());
-    let hash = login.hash;
-    let Some(stored) = users.stored_or_initial(&image, &login.user, hash) else { return false };
-    if stored == login.credential {
-        return true;
-    }
-    // The same password may be stored with another salt.
-    let Some(password) = users.password(&login.credential) else { return false };
-    let is_same = move || {
-        Credential::from_password(hash, password.expose(), &stored.salt, stored.iterations)
-            == stored
-    };
-    shard.reactor.compute(is_same).await.unwrap_or(false)
+    matches!(standing_of_password(shard, proof).await, Standing::Valid | Standing::Until(_))
 }
 
-/// Returns the credential, and the login that proving it gives.
+/// Returns the credentials, and the login that proving one of them gives.
 async fn current(
     shard: &Shard,
     hash: Hash,
     first: &ClientFirst,
-) -> Result<(Credential, Login), Failure> {
+) -> Result<(Passwords, Login), Failure> {
     shard.lifecycle.serving_gate.pass().await;
     let image = shard.image.current();
     if !first.is_token {
@@ -100,8 +104,9 @@ async fn current(
         return Err(Rejection::Token("has expired").into());
     }
     let credential = tokens.credential(&shard.reactor, &token.id, hash).await?;
-    let expiry_ms = Some(token.expiry_ms);
-    Ok((credential, Login { user: token.owner, is_token: true, expiry_ms, ..Login::default() }))
+    let proof = Some(Box::new(Proof::Token { id: token.id, expiry_ms: token.expiry_ms }));
+    let (user, expiry_ms) = (token.owner, Some(token.expiry_ms));
+    Ok((credential.into(), Login { user, is_token: true, expiry_ms, proof, ..Login::default() }))
 }
 
 fn undecided(rejection: &Rejection) -> Failure {

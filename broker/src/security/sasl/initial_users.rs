@@ -14,7 +14,8 @@ use ringlane_reactor::Reactor;
 use ringlane_sasl::Mechanism;
 use ringlane_sasl::scram::{Credential, Hash, ITERATIONS_MAX, ITERATIONS_MIN};
 
-use super::{jaas, users};
+use super::jaas;
+use super::users::{self, Passwords};
 use crate::config::BrokerConfig;
 
 const SETTING: &str = "ringlane.sasl.scram.initial.users";
@@ -96,10 +97,10 @@ impl InitialUsers {
         image: &ClusterImage,
         user: &str,
         hash: Hash,
-    ) -> Option<Credential> {
-        users::credential(image, user, hash).or_else(|| {
+    ) -> Option<Passwords> {
+        users::passwords(image, user, hash).or_else(|| {
             let initial = self.all.get(&(user.to_owned(), hash));
-            initial.filter(|_| !is_marked(image, user, hash)).cloned()
+            initial.filter(|_| !is_marked(image, user, hash)).cloned().map(Passwords::from)
         })
     }
 
@@ -114,7 +115,7 @@ impl InitialUsers {
                 (users::key(user, *hash), RecordValue { version: 0, bytes: vec![] });
             changes.push(RecordChange::put(MARKERS, key, marker).expecting(None));
             if users::credential(image, user, *hash).is_none() {
-                changes.push(users::put(user, *hash, credential.clone()).expecting(None));
+                changes.push(users::put(user, *hash, credential.clone().into()).expecting(None));
             }
         }
         changes

@@ -13,7 +13,7 @@ use std::cell::OnceCell;
 use std::rc::Rc;
 
 use ringlane_properties::PropertyError;
-use ringlane_reactor::Reactor;
+use ringlane_reactor::{Notify, Reactor};
 use ringlane_sasl::Mechanism;
 use ringlane_sorted::SortedMap;
 
@@ -28,7 +28,11 @@ use tokens::Tokens;
 
 /// A shard's SASL state. It is loaded once, before the listeners open.
 #[derive(Default)]
-pub(crate) struct Sasl(OnceCell<Loaded>);
+pub(crate) struct Sasl {
+    loaded: OnceCell<Loaded>,
+    /// Notified when this shard's image has other SCRAM credentials or delegation tokens.
+    pub(crate) credentials_changed: Notify,
+}
 
 struct Loaded {
     listeners: SortedMap<String, Rc<Listener>>,
@@ -64,7 +68,7 @@ impl Sasl {
         let tokens =
             if config.has_secured_listener() { Tokens::load(&config.security)? } else { None };
         let loaded = Loaded { listeners, key_sources, initial_users, tokens };
-        assert!(self.0.set(loaded).is_ok(), "SASL is loaded once");
+        assert!(self.loaded.set(loaded).is_ok(), "SASL is loaded once");
         Ok(())
     }
 
@@ -88,6 +92,6 @@ impl Sasl {
     }
 
     fn loaded(&self) -> &Loaded {
-        self.0.get().expect("SASL is loaded before the listeners open")
+        self.loaded.get().expect("SASL is loaded before the listeners open")
     }
 }

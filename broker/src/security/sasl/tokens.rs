@@ -194,3 +194,14 @@ pub(crate) fn deletions(image: &ClusterImage, now_ms: i64) -> impl Iterator<Item
     expired
         .map(|(key, value)| RecordChange::delete(KIND, key.to_vec()).expecting(Some(value.clone())))
 }
+
+/// Returns the changes that delete the tokens whose passwords the selected users know: those that
+/// they own or have requested.
+pub(crate) fn revocations(
+    image: &ClusterImage,
+    is_selected: &dyn Fn(&str) -> bool,
+) -> Vec<RecordChange> {
+    let is_theirs = |token: Token| is_selected(&token.owner) || is_selected(&token.requester);
+    let theirs = image.records(KIND).filter(|it| Token::from_record(it.1).is_some_and(is_theirs));
+    theirs.map(|(key, _)| RecordChange::delete(KIND, key.to_vec())).collect()
+}

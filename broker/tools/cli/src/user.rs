@@ -7,16 +7,17 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
+use ringlane_client::users::Dependents;
 use ringlane_client::{Client, Error, ScramUsers};
 use ringlane_reactor::read_small;
 use ringlane_sasl::scram::Hash;
-use ringlane_wire::ErrorCode;
 use serde_json::json;
 
+use crate::amounts::{Unit, amount};
 use crate::connect::Connect;
 use crate::delete::delete_each;
 use crate::failure::Failure;
-use crate::output::{Table, print, print_json, print_line};
+use crate::output::{Table, print, print_json, print_line, tell};
 
 const PASSWORD_BYTES_MAX: u64 = 4096;
 pub(crate) const ITERATIONS_DEFAULT: u16 = 4096;
@@ -27,6 +28,7 @@ pub(crate) const ITERATIONS_DEFAULT: u16 = 4096;
   ringlane user create billing                                generates and prints a password
   ringlane user create billing --password-file billing.secret
   ringlane user set-password billing --password-file - < new.secret
+  ringlane user set-password billing --keep-old 1h            both passwords work for an hour
   ringlane user list --command-config admin.properties
   ringlane user delete billing
 
@@ -44,8 +46,20 @@ enum Command {
     /// Create a user. Without a password, one is generated and printed.
     Create(Set),
     /// Change a user's password. Without a password, one is generated and printed.
-    SetPassword(Set),
-    /// Delete users. Their ACLs, delegation tokens, webhook endpoints and open connections remain.
+    ///
+    /// The connections that used the old password are closed. Delegation tokens stay valid.
+    SetPassword {
+        #[command(flatten)]
+        set: Set,
+        /// Also accept the old password for this long, such as 1h, while you change the
+        /// applications. To end that early, repeat the new password with 0.
+        #[arg(long, value_name = "MS", conflicts_with = "iterations")]
+        #[arg(value_parser = amount::<i64>(Unit::MS, 0..=i64::MAX))]
+        keep_old: Option<i64>,
+    },
+    /// Delete users, close their connections, and revoke their tokens and webhook endpoints.
+    ///
+    /// Their ACLs and quotas remain, and apply to a later user of the same name.
     Delete(Delete),
 }
 
@@ -95,18 +109,32 @@ struct Delete {
     connect: Connect,
 }
 
+/// How a password is set.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Change {
+    Create,
+    Replace,
+    Rotate { keep_old_ms: i64 },
+}
+
 impl User {
     /// Runs the command.
     pub fn run(self) -> Result<(), Failure> {
-        let is_new = matches!(self.command, Command::Create(_));
+        let change = match self.command {
+            Command::SetPassword { keep_old: Some(keep_old_ms), .. } => {
+                Change::Rotate { keep_old_ms }
+            }
+            Command::SetPassword { .. } => Change::Replace,
+            _ => Change::Create,
+        };
         match self.command {
             Command::List(args) => args.connect.run(move |client| list(client, args.json)),
-            Command::Create(mut args) | Command::SetPassword(mut args) => {
+            Command::Create(mut args) | Command::SetPassword { set: mut args, .. } => {
                 if let Some(path) = &args.password_file {
                     let failed = |error| format!("--password-file {}: {error}", path.display());
                     args.password = Some(read_password(path).map_err(failed)?);
                 }
-                args.connect.clone().run(move |client| set(client, args.clone(), is_new))
+                args.connect.clone().run(move |client| set(client, args.clone(), change))
             }
             Command::Delete(args) => args.connect.clone().run(move |c| delete(c, args.clone())),
         }
@@ -149,8 +177,8 @@ async fn list(client: Client, is_json: bool) -> Result<(), Failure> {
     if is_json { print_json(&rows.into()) } else { print(table.text()) }
 }
 
-async fn set(client: Client, args: Set, is_new: bool) -> Result<(), Failure> {
-    let (users, name) = (ScramUsers::new(&client), &args.name);
+async fn set(client: Client, args: Set, change: Change) -> Result<(), Failure> {
+    let (users, name, is_new) = (ScramUsers::new(&client), &args.name, change == Change::Create);
     let password = args.password.clone().unwrap_or_else(|| {
         let mut random = [0; 24];
         client.reactor().fill_secure(&mut random);
@@ -166,19 +194,22 @@ async fn set(client: Client, args: Set, is_new: bool) -> Result<(), Failure> {
         print_line(format!("{verb} {name} for {}", done.join(" and ")))?;
         generated.map_or(Ok(()), |password| print_line(format!("password: {password}")))
     };
-    // One request each, because Kafka refuses two changes of a user in one.
-    for (hash, iterations) in targets(&users, &args, is_new).await? {
-        let result = users.set(name, hash, &password, args.iterations.unwrap_or(iterations)).await;
-        if result.is_err() && !done.is_empty() {
-            report(&done)?;
+    let targets = targets(&users, &args, is_new).await?;
+    let mut note = |hash: Hash| done.push(hash.mechanism_name());
+    let result = match change {
+        Change::Rotate { keep_old_ms } => {
+            let rotated = users.rotate(name, args.mechanism, &password, keep_old_ms).await;
+            rotated.map(|hashes| hashes.into_iter().for_each(note))
         }
-        result?;
-        done.push(hash.mechanism_name());
+        _ => users.set(name, &targets, &password, &mut note).await,
+    };
+    if !done.is_empty() {
+        report(&done)?;
     }
-    report(&done)
+    Ok(result?)
 }
 
-/// Returns the mechanisms to set, each with its default number of iterations.
+/// Returns the mechanisms to set, each with its number of iterations.
 async fn targets(
     users: &ScramUsers,
     args: &Set,
@@ -197,25 +228,29 @@ async fn targets(
         let old = existing.iter().find(|credential| credential.hash == hash);
         let iterations = old.and_then(|old| old.iterations.try_into().ok());
         let is_wanted = args.mechanism.map_or(is_new || old.is_some(), |only| only == hash);
-        is_wanted.then_some((hash, iterations.unwrap_or(ITERATIONS_DEFAULT)))
+        is_wanted.then_some((hash, args.iterations.or(iterations).unwrap_or(ITERATIONS_DEFAULT)))
     };
     Ok(Hash::ALL.into_iter().filter_map(target).collect())
 }
 
 async fn delete(client: Client, args: Delete) -> Result<(), Failure> {
     let users = ScramUsers::new(&client);
-    let is_absent = |error: &Error| error.code() == Some(ErrorCode::RESOURCE_NOT_FOUND);
-    let delete_one = async |name: &str| {
-        if let Some(hash) = args.mechanism {
-            return users.delete(name, hash).await;
-        }
-        match users.delete(name, Hash::Sha256).await {
-            Err(error) if !is_absent(&error) => Err(error),
-            first => match users.delete(name, Hash::Sha512).await {
-                Err(error) if is_absent(&error) => first,
-                second => second,
-            },
-        }
-    };
-    delete_each(&client, &args.names, delete_one).await
+    let delete = async |name: &str| delete_one(&users, name, args.mechanism).await;
+    delete_each(&client, &args.names, delete).await
+}
+
+/// Deletes all credentials of a user, or `only` one, and says what was revoked with them.
+pub(crate) async fn delete_one(
+    users: &ScramUsers,
+    name: &str,
+    only: Option<Hash>,
+) -> Result<(), Error> {
+    let Dependents { tokens, endpoints } = users.delete(name, only).await?;
+    if tokens > 0 {
+        tell(format!("revoked {tokens} delegation token(s) of {name}"));
+    }
+    for endpoint in endpoints {
+        tell(format!("revoked the webhook endpoint {endpoint} of {name}"));
+    }
+    Ok(())
 }

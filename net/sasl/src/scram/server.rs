@@ -81,7 +81,7 @@ impl Server {
     ///
     /// # Errors
     /// If the message is malformed, belongs to another exchange, or does not prove the password.
-    pub fn finish(self, message: &[u8], credential: &Credential) -> Result<Vec<u8>, Rejection> {
+    pub fn finish(&self, message: &[u8], credential: &Credential) -> Result<Vec<u8>, Rejection> {
         const NO_PROOF: Rejection = Rejection::Malformed("no valid proof");
         let (signed, proof) = gs2::text(message)?.rsplit_once(",p=").ok_or(NO_PROOF)?;
         let proof = STANDARD.decode(proof).ok();

@@ -73,6 +73,10 @@ impl TrustStore {
         [all, needed].into_iter().find(fits).map(Vec::from_iter).unwrap_or_default()
     }
 
+    pub(crate) fn has_same_certificates(&self, other: &Self) -> bool {
+        self.certificates == other.certificates
+    }
+
     pub(super) fn contains(&self, der: &CertificateDer<'_>) -> bool {
         self.certificates.contains(der)
     }

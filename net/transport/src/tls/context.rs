@@ -10,7 +10,7 @@ use std::time::Duration;
 use ringlane_reactor::Reactor;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::client::{Resumption, UnbufferedClientConnection};
-use rustls::pki_types::{ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, UnbufferedServerConnection};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -117,6 +117,18 @@ impl TlsContext {
                 format!("the certificate {subject} {}", defect(&error))
             }
             error => error.to_string(),
+        })
+    }
+
+    pub(super) fn trusts_same_as(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0) || self.0.verifier.trusts_same_as(&other.0.verifier)
+    }
+
+    /// Returns whether a handshake at `now_ms` would accept a client's `chain`. This verifies
+    /// signatures, so do not call it on a shard.
+    pub(super) fn accepts_client(&self, chain: &[CertificateDer<'_>], now_ms: i64) -> bool {
+        chain.split_first().is_some_and(|(leaf, others)| {
+            self.0.verifier.verify_client_cert(leaf, others, unix_time(now_ms)).is_ok()
         })
     }
 

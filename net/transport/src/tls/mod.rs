@@ -8,7 +8,7 @@ mod settings;
 mod turns;
 mod verifier;
 
-pub use acceptor::{Accepted, Acceptor};
+pub use acceptor::{Accepted, Acceptor, ClientChain};
 pub use context::{TlsContext, TlsRole};
 pub(crate) use handshake::connect;
 pub(crate) use session::Session;

@@ -39,6 +39,10 @@ impl Verifier {
         Self { trusted, hints, client_auth, checks_host_name }
     }
 
+    pub(super) fn trusts_same_as(&self, other: &Self) -> bool {
+        self.trusted.has_same_certificates(&other.trusted)
+    }
+
     pub(super) fn also_trusting(&self, more: &[CertificateDer<'static>]) -> Self {
         Self::new(self.trusted.with(more), ClientAuth::None, self.checks_host_name)
     }

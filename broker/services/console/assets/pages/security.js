@@ -33,7 +33,12 @@ const deletion = ({ user, mechanism }) => ({
   title: `Delete a password of ${user}`,
   verb: "Delete",
   isDestructive: true,
-  fields: h("p", `${user} can then no longer log in with ${mechanism}. The ACLs stay.`),
+  fields: h(
+    "p",
+    `${user} can then no longer log in with ${mechanism}, and those connections are closed. ` +
+      "The last password takes the user's delegation tokens and webhook endpoints with it. " +
+      "The ACLs stay.",
+  ),
   submit: () => remove("user", { user, mechanism }).then(() => "Deleted the password."),
 });
 

@@ -40,18 +40,19 @@ pub(super) async fn set(context: Context) -> Reply {
     }
     let (users, user) = (ScramUsers::new(&context.client), context.text("user")?);
     let (chosen, existing) = (hash(&context)?, users.list().await?);
-    for hash in Hash::ALL {
+    let target = |hash: Hash| {
         let old = existing.iter().find(|it| it.user == user && it.hash == hash);
-        if old.is_some() || hash == chosen {
-            let iterations = old.and_then(|old| old.iterations.try_into().ok());
-            users.set(user, hash, &password, iterations.unwrap_or(ITERATIONS)).await?;
-        }
-    }
+        let iterations = old.and_then(|old| old.iterations.try_into().ok());
+        (old.is_some() || hash == chosen).then_some((hash, iterations.unwrap_or(ITERATIONS)))
+    };
+    let targets = Vec::from_iter(Hash::ALL.into_iter().filter_map(target));
+    users.set(user, &targets, &password, drop).await?;
     Ok(Json::done())
 }
 
 pub(super) async fn delete(context: Context) -> Reply {
-    ScramUsers::new(&context.client).delete(context.text("user")?, hash(&context)?).await?;
+    let (user, hash) = (context.text("user")?, hash(&context)?);
+    ScramUsers::new(&context.client).delete(user, Some(hash)).await?;
     Ok(Json::done())
 }
 

@@ -9,7 +9,7 @@ use super::step::{Step, TopicChange};
 use crate::failure::Failure;
 use crate::output::{overwrite_line, tell};
 use crate::topic::{replicas, validate};
-use crate::user::ITERATIONS_DEFAULT;
+use crate::user::{ITERATIONS_DEFAULT, delete_one};
 use crate::{acl, quota};
 
 /// Keeps one request small.
@@ -108,12 +108,12 @@ async fn take(client: &Client, batch: &[Step]) -> Result<(), Failure> {
             acl::requests::delete(client, &Vec::from_iter(acls.map(Acl::filter))).await?;
         }
         Step::SetPassword { user, hash, password, .. } => {
-            users.set(user, *hash, password.expose(), ITERATIONS_DEFAULT).await?;
+            users.set(user, &[(*hash, ITERATIONS_DEFAULT)], password.expose(), drop).await?;
         }
         Step::SetQuota { user, key, after, .. } => {
             quota::alter_user(client, user, (key, *after), false).await?;
         }
-        Step::DeleteCredential { user, hash } => users.delete(user, *hash).await?,
+        Step::DeleteCredential { user, hash } => delete_one(&users, user, Some(*hash)).await?,
         Step::DeleteTopic(name) => admin.delete_topic(name).await?,
     }
     Ok(())

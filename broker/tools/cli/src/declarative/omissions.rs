@@ -7,7 +7,7 @@ use ringlane_sasl::scram::Hash;
 use ringlane_wire::ErrorCode;
 
 use super::model::{QUOTAS, Topic, User};
-use super::survey::{self, is_unsupported};
+use super::survey;
 use crate::configs::{self, CLIENT_METRICS, GROUP, Resource};
 use crate::failure::Failure;
 use crate::{quota, token};
@@ -35,7 +35,7 @@ impl Notes {
         match listed {
             Ok(names) => self.add(&format!("{what} of"), names, why),
             Err(error) if error.code().is_some_and(|code| ABSENT.contains(&code)) => {}
-            Err(error) if is_unsupported(&error) => {}
+            Err(error) if error.is_unsupported() => {}
             Err(error) => {
                 self.0.push(format!("{what} are left out, and cannot be listed: {error}"))
             }

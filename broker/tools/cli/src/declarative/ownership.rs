@@ -6,7 +6,7 @@ use ringlane_client::managed::{AlterManaged, Names};
 use ringlane_client::{Client, Error, manage};
 
 use super::model::{Declared, Found};
-use super::{pruning, survey};
+use super::pruning;
 
 /// Keeps one request small.
 const NAMES_AT_ONCE: usize = 1000;
@@ -53,7 +53,7 @@ pub(super) async fn record(client: &Client, calls: &[AlterManaged]) -> Result<Ve
     for call in calls {
         let left = match manage::call(client, call).await {
             // During an upgrade, this broker may be older than the one that listed the names.
-            Err(error) if survey::is_unsupported(&error) => {
+            Err(error) if error.is_unsupported() => {
                 [&call.adopt, &call.release].map(Names::clone).to_vec()
             }
             left => vec![left?],

@@ -59,15 +59,9 @@ pub(super) async fn compare(
 
 async fn managed(client: &Client) -> Result<Option<Names>, Error> {
     match manage::call(client, &ListManaged::default()).await {
-        Err(error) if is_unsupported(&error) => Ok(None),
+        Err(error) if error.is_unsupported() => Ok(None),
         listed => listed.map(Some),
     }
-}
-
-/// Returns whether a call has reached Kafka, or a release that lacks it.
-pub(super) fn is_unsupported(error: &Error) -> bool {
-    matches!(error, Error::Unsupported { .. })
-        || error.code() == Some(ErrorCode::UNSUPPORTED_VERSION)
 }
 
 /// Returns the wanted topics that are not internal, and of all topics whether they are internal.

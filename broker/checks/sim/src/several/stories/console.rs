@@ -169,7 +169,6 @@ fn a_session_has_the_rights_of_its_user_and_ends_with_the_password() {
         assert_eq!(copy["value"]["content"], "a");
         assert_ne!(copy["offset"], first["offset"]);
         admin.call("DELETE", USER, &Value::Null).await;
-        client.reactor().sleep(Duration::from_secs(151)).await;
         assert_eq!((guest.get("topics").await.0, admin.get("topics").await.0), (401, 200));
         admin.call("DELETE", "session", &Value::Null).await;
         assert_eq!(admin.get("topics").await.0, 401);

@@ -2,6 +2,7 @@
 
 mod credentials;
 mod protocol;
+mod revocation;
 mod session;
 mod slow_logins;
 

@@ -18,18 +18,21 @@ use crate::member::{CLIENT_PORT, CONTROLLER_PORT, address};
 use crate::several::Brokers;
 
 /// The frame with which a node opens a connection that only stays open.
-const PROBE_PREAMBLE: &[u8] = b"\0\0\0\x06\x7fR\x01\x04\0\0";
+pub(super) const PROBE_PREAMBLE: &[u8] = b"\0\0\0\x06\x7fR\x01\x04\0\0";
 
 const FAILOVER: Duration = Duration::from_secs(5);
 
 #[derive(Clone)]
-struct Token {
+pub(super) struct Token {
     id: String,
     hmac: Vec<u8>,
 }
 
 impl Token {
-    async fn create(session: &mut Session, owner: Option<&str>) -> Result<Self, ErrorCode> {
+    pub(super) async fn create(
+        session: &mut Session,
+        owner: Option<&str>,
+    ) -> Result<Self, ErrorCode> {
         let request = CreateDelegationTokenRequest {
             owner_principal_type: Some("User"),
             owner_principal_name: owner,
@@ -45,12 +48,12 @@ impl Token {
         decode::<RenewDelegationTokenRequest>(&session.call(&request).await.unwrap()).error_code
     }
 
-    async fn revoke(self, mut session: Session) -> ErrorCode {
+    pub(super) async fn revoke(self, mut session: Session) -> ErrorCode {
         let request = ExpireDelegationTokenRequest { hmac: &self.hmac, expiry_time_period_ms: -1 };
         decode::<ExpireDelegationTokenRequest>(&session.call(&request).await.unwrap()).error_code
     }
 
-    async fn log_in(&self, session: &mut Session) -> Result<i64, ErrorCode> {
+    pub(super) async fn log_in(&self, session: &mut Session) -> Result<i64, ErrorCode> {
         session.log_in(&self.id, &STANDARD.encode(&self.hmac), true).await
     }
 }
@@ -75,7 +78,7 @@ fn changes_survive_a_failover_a_power_cut_and_a_lost_disk() {
     for victim in 1..=3 {
         let (mut brokers, survivor) = (secured(1, 3), victim % 3 + 1);
         brokers.start();
-        let [kept, revoked] = logged_in(&mut brokers, victim, "admin", async |mut session| {
+        let [kept, revoked] = logged_in(&mut brokers, victim, "node", async |mut session| {
             session.alter("app", Some("first")).await;
             [Token::create(&mut session, None).await, Token::create(&mut session, None).await]
                 .map(Result::unwrap)
@@ -84,7 +87,7 @@ fn changes_survive_a_failover_a_power_cut_and_a_lost_disk() {
         brokers.simulation.run_for(FAILOVER);
         assert!(accepts(&mut brokers, survivor, "app", "first"));
         let token = revoked.clone();
-        logged_in(&mut brokers, survivor, "admin", async |mut session| {
+        logged_in(&mut brokers, survivor, "node", async |mut session| {
             session.alter("app", Some("second")).await;
             session.alter("admin", None).await;
             assert_eq!(token.revoke(session).await, ErrorCode::NONE);

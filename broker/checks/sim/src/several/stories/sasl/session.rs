@@ -64,6 +64,11 @@ impl Session {
         self.receive().await
     }
 
+    /// Returns whether the broker closes the idle connection within `wait`.
+    pub(super) async fn closes_within(&mut self, wait: Duration) -> bool {
+        self.reactor.clone().timeout(wait, self.receive()).await == Ok(Err(CLOSED))
+    }
+
     pub(super) async fn metadata(&mut self) -> Result<(), ErrorCode> {
         self.call(&MetadataRequest::default()).await.map(drop)
     }

@@ -277,7 +277,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} leaves {{ $value }} rows out of its metrics."
-          description: "Delete abandoned groups, or lower offsets.retention.minutes."
+          description: "With ACLs, give the scraper a login. Otherwise delete abandoned groups."
 
       - alert: RinglaneLimitNear
         expr: ringlane_limit_used / ringlane_limit_max >= 0.8

@@ -106,7 +106,7 @@ iceberg:
 # Admit only the brokers to the controller and inter-broker ports.
 networkPolicy: true
 
-# For the Prometheus Operator.
+# For the Prometheus Operator. With `auth`, it gets a user that may only read the metrics.
 podMonitor:
   enabled: false
   labels: {}

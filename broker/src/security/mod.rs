@@ -3,6 +3,7 @@
 pub(crate) mod audit;
 mod authorizer;
 pub(crate) mod endpoints;
+pub(crate) mod enforcement;
 mod proof;
 pub(crate) mod sasl;
 mod session;

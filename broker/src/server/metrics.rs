@@ -7,16 +7,21 @@ use std::sync::Arc;
 use ringlane_balancer::health::{fault_of, out_of_sync};
 use ringlane_client::health::FaultKind;
 use ringlane_controller::{BrokerId, BrokerMode, ClusterImage, MetadataLevel, ReplicaFault};
-use ringlane_reactor::{Queue, Stalls, Task};
+use ringlane_http::Request;
+use ringlane_reactor::{LocalFuture, Queue, Stalls, Task};
 use ringlane_sorted::SortedMap;
 use ringlane_storage::journal::JournalStats;
 use ringlane_storage::{RoundStats, WriteOnceStats};
 use ringlane_wire::ApiKey;
 
 use super::group_metrics::{self, Bounds};
-use super::metrics_endpoint::{self, Body, Family, Page, Route};
+use super::metrics_endpoint::{self, Body, Family, Names, Page, Route};
 use super::probes::{self, Probes};
-use super::{load_metrics, progress_metrics, share_metrics, tls_metrics, transaction_metrics};
+use super::scrapers::Scrapers;
+use super::{
+    ListenerAddresses, load_metrics, progress_metrics, share_metrics, tls_metrics,
+    transaction_metrics,
+};
 use crate::balancing;
 use crate::client_metrics::Value;
 use crate::cluster::liveness::health;
@@ -28,11 +33,18 @@ use crate::shard::{Health, Shard};
 const ROWS_AT_ONCE: usize = 500;
 
 /// Serves the metrics and the probes until the task is dropped. On the controller's shard.
-pub(super) fn start(shard: &Rc<Shard>) -> (Rc<Probes>, Option<Task<()>>) {
+pub(super) fn start(
+    shard: &Rc<Shard>,
+    listeners: &Arc<[ListenerAddresses]>,
+) -> (Rc<Probes>, Option<Task<()>>) {
+    shard.metrics_page.get_or_init(|| |shard| page(shard, Names::Shown));
     let probes = Rc::<Probes>::default();
     let serve = |address| {
         let (reactor, own, probes) = (shard.reactor.clone(), shard.clone(), probes.clone());
-        let page = move |route| respond(own.clone(), probes.clone(), route);
+        let scrapers = Rc::new(Scrapers::new(shard, listeners));
+        let page = move |route, request| {
+            respond(own.clone(), probes.clone(), scrapers.clone(), route, request)
+        };
         let second = http::second_address(&shard.config.metrics_listener);
         let serving = async move { metrics_endpoint::serve(&reactor, address, second, page).await };
         shard.reactor.spawn(Queue::Background, serving)
@@ -41,12 +53,21 @@ pub(super) fn start(shard: &Rc<Shard>) -> (Rc<Probes>, Option<Task<()>>) {
     (probes, task)
 }
 
-async fn respond(shard: Rc<Shard>, probes: Rc<Probes>, route: Route) -> Body {
+async fn respond(
+    shard: Rc<Shard>,
+    probes: Rc<Probes>,
+    scrapers: Rc<Scrapers>,
+    route: Route,
+    request: Request,
+) -> Body {
     let line = |problem: String| problem + "\n";
     match route {
         Route::Metrics => {
             probes.serving(&shard).map_err(line)?;
-            return Ok(page(shard).await);
+            let names = Box::pin(scrapers.names_for(&request)).await;
+            // The login takes time, in which a shutdown may have closed the logs.
+            probes.serving(&shard).map_err(line)?;
+            return Ok(page(shard, names).await);
         }
         Route::Health => probes.healthy(&shard).map_err(line)?,
         Route::ClusterHealth => {
@@ -56,7 +77,7 @@ async fn respond(shard: Rc<Shard>, probes: Rc<Probes>, route: Route) -> Body {
                 return Err(faults);
             }
         }
-        Route::Ready => probes.ready(&shard).await.map_err(line)?,
+        Route::Ready => probes.ready(&shard, scrapers.is_open()).await.map_err(line)?,
         Route::Live => probes::live(&shard).await,
     }
     Ok("ok\n".to_owned())
@@ -150,7 +171,11 @@ fn figures(shard: &Shard) -> Figures {
 }
 
 /// Returns the page as of now.
-async fn page(shard: Rc<Shard>) -> String {
+fn page(shard: Rc<Shard>, names: Names) -> LocalFuture<'static, String> {
+    Box::pin(write_page(shard, names))
+}
+
+async fn write_page(shard: Rc<Shard>, names: Names) -> String {
     let collect = |shard: &Rc<Shard>| {
         let shard = shard.clone();
         async move { (group_metrics::list(&shard).await, figures(&shard)) }
@@ -161,7 +186,7 @@ async fn page(shard: Rc<Shard>) -> String {
     for (name, value) in all.iter().flat_map(|shard| &shard.counters) {
         *counters.entry(name).or_default() += value;
     }
-    let mut page = Page::new(|name| counters.get(name).copied().unwrap_or_default());
+    let mut page = Page::new(names, |name| counters.get(name).copied().unwrap_or_default());
     add_requests(&mut page, &all);
     let (cpu_time, cpu_quota) = shard.reactor.process_cpu().await;
     page.add(Family::ProcessCpu, &[], cpu_time.as_secs_f64());

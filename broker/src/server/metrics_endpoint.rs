@@ -10,7 +10,7 @@ use ringlane_http::{Request, Response, ServerConfig, response};
 use ringlane_reactor::Reactor;
 use tracing::{info, warn};
 
-pub(crate) use page::{Family, Page};
+pub(crate) use page::{Family, Names, Page};
 
 /// The text of a response: with status 200, or as an error with 503.
 pub(crate) type Body = Result<String, String>;
@@ -39,7 +39,7 @@ pub(crate) async fn serve<F>(
     reactor: &Reactor,
     address: SocketAddr,
     second: Option<IpAddr>,
-    page: impl Fn(Route) -> F + 'static,
+    page: impl Fn(Route, Request) -> F + 'static,
 ) where
     F: Future<Output = Body> + 'static,
 {
@@ -56,7 +56,7 @@ pub(crate) async fn serve<F>(
     (config.connections_max, config.keep_alive) = (CONNECTIONS_MAX, false);
     (config.head_bytes_max, config.body_bytes_max) = (8 << 10, 8 << 10);
     (config.idle_timeout, config.request_timeout) = (EXCHANGE_TIME_MAX, EXCHANGE_TIME_MAX);
-    let handler = move |request| respond(route(&request).map(&page));
+    let handler = move |request| respond(route(&request).map(|route| page(route, request)));
     ringlane_http::serve(reactor, listener, config, handler).await;
 }
 

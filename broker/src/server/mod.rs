@@ -43,6 +43,7 @@ mod progress_metrics;
 mod registry_metrics;
 mod remote_metrics;
 mod rest_metrics;
+mod scrapers;
 mod services;
 mod share_metrics;
 mod shutdown;
@@ -171,7 +172,7 @@ impl Broker {
 
     /// The part of the controller's shard: start everything, wait for the end, stop everything.
     async fn lead(&self, shard: &Rc<Shard>) -> Result<(), StartError> {
-        let (probes, _metrics) = metrics::start(shard);
+        let (probes, _metrics) = metrics::start(shard, &self.listeners);
         credentials::load(shard).await.map_err(failed)?;
         let hosts = self.listeners.iter().map(|at| (at.name.clone(), at.advertised_host.clone()));
         let _reloading = Box::pin(transport::start(shard, hosts)).await.map_err(failed)?;

@@ -48,7 +48,7 @@ impl Probes {
     }
 
     /// Succeeds once a rolling restart may go on to the next node.
-    pub(super) async fn ready(&self, shard: &Shard) -> Result<(), String> {
+    pub(super) async fn ready(&self, shard: &Shard, shows_names: bool) -> Result<(), String> {
         self.serving(shard)?;
         require(!self.is_stopping.get(), "this node is shutting down")?;
         let (controller, own) = (shard.controller(), shard.broker());
@@ -61,7 +61,10 @@ impl Probes {
         require(!shard.cluster.isolation.is_isolated(), "this broker is cut off from the cluster")?;
         require(image.is_live(own), "this broker is fenced")?;
         if !self.has_caught_up.get() {
-            shard.reactor.offload(image.is_large(), move || in_sync(&image, own)).await?;
+            shard
+                .reactor
+                .offload(image.is_large(), move || in_sync(&image, own, shows_names))
+                .await?;
             self.has_caught_up.set(true);
         }
         Ok(())
@@ -72,7 +75,7 @@ fn require(condition: bool, problem: &str) -> Result<(), String> {
     if condition { Ok(()) } else { Err(problem.to_owned()) }
 }
 
-fn in_sync(image: &ClusterImage, own: BrokerId) -> Result<(), String> {
+fn in_sync(image: &ClusterImage, own: BrokerId, shows_names: bool) -> Result<(), String> {
     let mut lagging = image.topics().flat_map(|topic| {
         let partitions = topic.partitions.iter().enumerate();
         partitions
@@ -80,7 +83,8 @@ fn in_sync(image: &ClusterImage, own: BrokerId) -> Result<(), String> {
             .map(|(index, _)| (&topic.name, index))
     });
     let Some((topic, index)) = lagging.next() else { return Ok(()) };
-    Err(format!("{} replicas are not in sync yet, such as {topic}-{index}", lagging.count() + 1))
+    let example = if shows_names { format!(", such as {topic}-{index}") } else { String::new() };
+    Err(format!("{} replicas are not in sync yet{example}", lagging.count() + 1))
 }
 
 /// Nothing can be copied without a leader, and nobody relies on a replica that is being added.

@@ -71,6 +71,15 @@ pub(super) async fn start(
     Ok(tasks)
 }
 
+/// Returns the sessions of the metrics listener, unless no Kafka listener can check its logins.
+pub(super) fn metrics_sessions(
+    shard: &Rc<Shard>,
+    listeners: &Arc<[ListenerAddresses]>,
+) -> Option<Sessions> {
+    let service = Service::new(shard, listeners, "metrics", &shard.config.metrics_listener)?;
+    service.cluster().ok().map(Sessions::new)
+}
+
 /// Refuses settings under which a service cannot work. Returns whether one of them uses TLS.
 pub(super) fn check(config: &BrokerConfig) -> Result<bool, StartError> {
     rest::check_webhook_listener(config)?;

@@ -28,6 +28,7 @@ use crate::logs::disks::{self, inventory};
 use crate::logs::high_watermarks;
 use crate::logs::metadata_dir::{self, refuse_a_new_place};
 use crate::peers::{self, NodeLinks};
+use crate::security::enforcement;
 use crate::shard::Shard;
 use crate::start_error::{StartError, failed};
 use crate::tiering::origin;
@@ -61,6 +62,7 @@ async fn take_steps(
     listeners: &Arc<[ListenerAddresses]>,
 ) -> Result<Started, StartError> {
     let (mut directories, controller, is_cluster) = join(shard, listeners).await?;
+    refuse_to_ignore_acls(shard, &controller).await?;
     clock_steps::restore(shard).await;
     features::upgrade_at_startup(shard).await;
     credentials::store_initial_users(shard).await;
@@ -86,12 +88,15 @@ async fn take_steps(
             // Stored ACLs and credentials may be outdated. Brokers catch up by registering.
             catch_up(shard, &controller).await?;
         }
+        refuse_to_ignore_acls(shard, &controller).await?;
         tasks::start_here(shard, Stage::Recovered);
         shard.image.wait_for_logs(controller.image().version()).await;
         begin_serving(shard, listeners).await?;
         return Ok(Started { directories: None, _held: Some(directories), controller });
     }
     register(shard, listeners, &controller, is_cluster, directories.were_left_cleanly()).await?;
+    // Only now is the image sure to be current.
+    refuse_to_ignore_acls(shard, &controller).await?;
     if !is_cluster {
         tell_missing_brokers(shard, &controller);
     }
@@ -242,6 +247,7 @@ async fn register(
     let began = if is_clean { AFTER_STOP } else { AFTER_CRASH };
     let began = (BEGAN.to_owned(), began.to_owned());
     let declared = [began].into_iter().chain(peers::declared_listener(config));
+    let declared = declared.chain(enforcement::declared(config));
     let registration = BrokerRegistration {
         broker: shard.broker(),
         core_count: shard.reactor.shard_count(),
@@ -299,6 +305,16 @@ async fn report_lost(shard: &Rc<Shard>, controller: &Controller) -> Result<(), S
             _ => return Ok(()),
         }
     }
+}
+
+/// Fails if the cluster has ACLs, and the settings say nothing about an authorizer.
+async fn refuse_to_ignore_acls(shard: &Shard, controller: &Controller) -> Result<(), StartError> {
+    let ignores = || enforcement::ignores_acls(&shard.config, &controller.image());
+    if ignores() {
+        // They may have been deleted while this node was down.
+        catch_up(shard, controller).await?;
+    }
+    if ignores() { Err(failed(enforcement::IGNORED_ACLS)) } else { Ok(()) }
 }
 
 /// Waits until the image has all committed metadata, by submitting a command that changes nothing.

@@ -84,6 +84,7 @@ pub(crate) use transport::{CallbackRoute, CallingProcess, TlsStatus};
 /// The shard that runs the controller and speaks for the broker.
 pub(crate) const CONTROLLER_SHARD: ShardId = ShardId(0);
 
+type MetricsPage = fn(Rc<Shard>) -> LocalFuture<'static, String>;
 type LocalCall = fn(Rc<Shard>, Bytes) -> LocalFuture<'static, Option<Bytes>>;
 
 /// Everything that one shard owns. A subsystem has one field.
@@ -103,6 +104,8 @@ pub(crate) struct Shard {
     pub(crate) router: Router,
     /// Set by the server, because the handlers import the tasks that call them.
     pub(crate) local_call: OnceCell<LocalCall>,
+    /// Returns all metrics. The server sets it on the controller's shard.
+    pub(crate) metrics_page: OnceCell<MetricsPage>,
     /// The cluster image, as far as this shard has applied it.
     pub(crate) image: Published,
     pub(crate) cluster: ClusterState,
@@ -154,6 +157,7 @@ impl Shard {
             commit,
             router: Router::new(meshes, reactor.shard(), shards),
             local_call: OnceCell::new(),
+            metrics_page: OnceCell::new(),
             image: Published::default(),
             lifecycle: Lifecycle::default(),
             cluster: ClusterState::default(),

@@ -515,7 +515,7 @@ tests:
           - exp_labels: { severity: warning, instance: a }
             exp_annotations:
               summary: "a leaves 7 rows out of its metrics."
-              description: "Delete abandoned groups, or lower offsets.retention.minutes."
+              description: "With ACLs, give the scraper a login. Otherwise delete abandoned groups."
       - { alertname: RinglaneLimitNear, eval_time: 14m }
       - alertname: RinglaneLimitNear
         eval_time: 19m

@@ -73,6 +73,13 @@ def rendering():
     job = render("jobPodLabels.mesh=none,jobPodAnnotations.inject=never")["Job"]
     pod = job["spec"]["template"]["metadata"]
     assert pod["labels"]["mesh"] == "none" and pod["annotations"] == {"inject": "never"}
+    monitored = render("podMonitor.enabled=true,auth.secretName=auth")
+    (endpoint,) = monitored["PodMonitor"]["spec"]["podMetricsEndpoints"]
+    user = monitored["Secret"]["metadata"]["name"]
+    assert endpoint["basicAuth"]["password"] == {"name": user, "key": "password"}
+    settings = monitored["ConfigMap"]["data"]
+    assert f"ringlane.metrics.allowed.users=User:{user}\n" in settings["server.properties"]
+    assert user in settings["resources.json"]
     assert objects["PrometheusRule"]["spec"] == yaml.safe_load(
         (PACKAGING / "../monitoring/alerts.yml").read_text()
     )

@@ -8,7 +8,7 @@ use crate::support::broker::{Directory, Launch, set, wait_until};
 use crate::support::raw::assert_serves;
 
 /// Where the log says that the page is.
-fn address(launch: &Launch) -> String {
+pub(super) fn address(launch: &Launch) -> String {
     wait_until("it says where the metrics are", || {
         let log = launch.log();
         let (_, rest) = log.split_once("metrics: http://")?;
@@ -17,8 +17,13 @@ fn address(launch: &Launch) -> String {
 }
 
 fn get(address: &str, path: &str) -> String {
+    get_with(address, path, "")
+}
+
+/// Each of the `headers` ends with its line break.
+pub(super) fn get_with(address: &str, path: &str, headers: &str) -> String {
     let mut stream = TcpStream::connect(address).expect("it listens");
-    write!(stream, "GET {path} HTTP/1.1\r\nHost: {address}\r\n\r\n").expect("it reads");
+    write!(stream, "GET {path} HTTP/1.1\r\nHost: {address}\r\n{headers}\r\n").expect("it reads");
     let mut answer = String::new();
     stream.read_to_string(&mut answer).expect("text");
     answer

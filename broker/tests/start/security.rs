@@ -4,9 +4,10 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Output};
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use ringlane_wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 
-use super::arguments;
+use super::{arguments, metrics};
 use crate::support::broker::{Directory, Launch, set, wait_until};
 use crate::support::ports::free_ports;
 use crate::support::raw::{Raw, ask};
@@ -70,7 +71,7 @@ fn an_initialised_cluster_admits_only_its_admin() {
         let file = vec!["--config".into(), format!("{out}/node-{id}/server.properties")];
         Launch::new(
             logs,
-            &[file, set(&["ringlane.shards=1", "ringlane.metrics.listener="])].concat(),
+            &[file, set(&["ringlane.shards=1", "ringlane.metrics.listener=127.0.0.1:0"])].concat(),
         )
     });
     for launch in &mut launches {
@@ -83,6 +84,22 @@ fn an_initialised_cluster_admits_only_its_admin() {
         || ringlane(&["topic", "create", "t", "--bootstrap", &nodes, "--command-config", &admin]);
     let created = create();
     assert!(created.status.success(), "{created:?}");
+
+    // Three of the four have a replica.
+    let scrape = |headers: &str| {
+        let page = |launch| metrics::get_with(&metrics::address(launch), "/metrics", headers);
+        launches.iter().map(page).collect::<String>().contains("topic=\"t\"")
+    };
+    let password = fs::read_to_string(format!("{out}/metrics.password")).expect("written by init");
+    let login = BASE64_STANDARD.encode(format!("metrics:{password}"));
+    let login = format!("Authorization: Basic {login}\r\n");
+    wait_until("a scraper sees the topic", || scrape(&login).then_some(()));
+    assert!(!scrape(""));
+    let listeners = launches.each_ref().map(metrics::address).join(",");
+    let options = ["--out", "-", "--metrics", &listeners, "--command-config", &admin];
+    let bundle = ringlane(&[&["debug", "bundle"], &options[..]].concat());
+    assert!(String::from_utf8_lossy(&bundle.stdout).contains(r#"topic=\"t\""#), "{bundle:?}");
+
     let text = fs::read_to_string(&admin).expect("written by init");
     fs::write(&admin, text.replace("password=\"", "password=\"x")).expect("written");
     assert_fails(&create(), "uthentication");

@@ -48,6 +48,7 @@ pub mod log_dirs;
 pub mod manage;
 pub mod managed;
 mod metadata;
+pub mod metrics;
 pub mod mirror;
 mod offsets;
 mod pool;

@@ -32,6 +32,19 @@ labels: {{- include "ringlane.labels" (first .) | nindent 2 }}
 {{ if .Values.auth.secretName }}SASL_{{ end }}{{ if .Values.tls.secretName }}SSL{{ else }}PLAINTEXT{{ end }}
 {{- end }}
 
+{{/* The values `users` as JSON. With logins, the PodMonitor has one too, named after its Secret. */}}
+{{- define "ringlane.users" -}}
+{{- $users := .Values.users | default dict | deepCopy }}
+{{- with include "ringlane.metricsUser" . }}
+{{- $_ := dict "authentication" (dict "type" "scram-sha-512") | set $users . }}
+{{- end }}
+{{- toJson $users }}
+{{- end }}
+
+{{- define "ringlane.metricsUser" -}}
+{{ if and .Values.podMonitor.enabled .Values.auth.secretName }}{{ include "ringlane.name" . }}-metrics{{ end }}
+{{- end }}
+
 {{/* Helm reads numbers as floats, and would print a large one as 1e+09. */}}
 {{- define "ringlane.scalar" -}}
 {{ if kindIs "string" . }}{{ . }}{{ else }}{{ toJson . }}{{ end }}

@@ -62,6 +62,8 @@ sasl.mechanism.inter.broker.protocol=SCRAM-SHA-512
 ringlane.sasl.scram.initial.users=\
   SCRAM-SHA-512=[name=admin,password="${directory:/run/auth:admin-password}"]
 authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
+{{- /* Also without a PodMonitor, so that enabling one restarts no broker. */}}
+ringlane.metrics.allowed.users=User:{{ include "ringlane.name" . }}-metrics
 {{- end }}
 {{- range $key, $value := omit .Values.config "ringlane.http.allowed.hosts" }}
 {{ $key }}={{ include "ringlane.scalar" $value | replace "\\" "\\\\" | replace "\n" "\\n" }}
@@ -113,7 +115,7 @@ client.properties: |
 {{ include "ringlane.brokerFiles" . }}
 {{ (.Files.Glob "files/{check,roll,apply}.sh").AsConfig }}
 {{- $items := list }}
-{{- range $kind, $specs := dict "KafkaTopic" .Values.topics "KafkaUser" .Values.users }}
+{{- range $kind, $specs := dict "KafkaTopic" .Values.topics "KafkaUser" (include "ringlane.users" . | fromJson) }}
 {{- range $name, $spec := $specs }}
 {{- $items = dict "apiVersion" "kafka.strimzi.io/v1" "kind" $kind "metadata" (dict "name" $name) "spec" $spec | append $items }}
 {{- end }}

@@ -1,6 +1,7 @@
-{{- if or .Values.topics .Values.users }}
+{{- $users := include "ringlane.users" . | fromJson }}
+{{- if or .Values.topics $users }}
 {{- $secrets := list }}
-{{- range $name, $user := .Values.users }}
+{{- range $name, $user := $users }}
   {{- if eq (dig "authentication" "type" "" $user) "scram-sha-512" }}
     {{- $secrets = dig "authentication" "password" "valueFrom" "secretKeyRef" "name" $name $user | append $secrets }}
   {{- end }}

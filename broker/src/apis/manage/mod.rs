@@ -84,6 +84,7 @@ calls! {
     managed::alter;
     managed::list;
     monitor::health, Describe;
+    monitor::metrics, Describe;
     monitor::sample, Describe;
     monitor::usage, Describe;
     monitor::offline_logs, Describe;

@@ -6,12 +6,13 @@ use std::rc::Rc;
 
 use ringlane_balancer::health::leader_faults;
 use ringlane_client::health::FaultKind;
+use ringlane_client::metrics::ReadMetrics;
 use ringlane_console::monitor::{
     Broker, Core, DescribeTopicHealth, DescribeUsage, Fault, Health, ListOfflineLogs, Sample,
     TakeSample,
 };
 use ringlane_controller::{BrokerMode, ClusterImage, Partition, Topic};
-use ringlane_reactor::{BUCKETS_US, Durations, Instant};
+use ringlane_reactor::{BUCKETS_US, Durations, Instant, Queue};
 use ringlane_wire::ErrorCode;
 
 use crate::apis::Request;
@@ -177,6 +178,14 @@ fn sample_core(shard: &Shard) -> Core {
     core.requests = shard.metrics.requests.value();
     core.connections = shard.metrics.connections();
     core
+}
+
+pub(super) async fn metrics(request: &Request, _: ReadMetrics) -> Result<String, Failure> {
+    let read = |shard: &Rc<Shard>| {
+        let page = shard.metrics_page.get().expect("the server sets it before any task runs");
+        shard.reactor.spawn(Queue::Background, page(shard.clone()))
+    };
+    Ok(request.shard.router.call(&request.shard, CONTROLLER_SHARD, read).await)
 }
 
 pub(super) async fn offline_logs(

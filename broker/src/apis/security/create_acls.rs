@@ -9,7 +9,7 @@ use ringlane_wire::messages::create_acls::{
 
 use super::acls::{self, CHANGES_MAX, Error, coded};
 use crate::apis::{Handled, Request, metadata_records};
-use crate::security::{Acl, Operation, PatternType, Permission, ResourceType};
+use crate::security::{Acl, Operation, PatternType, Permission, ResourceType, enforcement};
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: CreateAclsRequest = request.decode()?;
@@ -31,6 +31,14 @@ async fn create(
     acls::admit(request, Operation::Alter)?;
     if creations.len() > CHANGES_MAX {
         let text = format!("A request can create at most {CHANGES_MAX} ACLs.");
+        return Err((ErrorCode::POLICY_VIOLATION, text));
+    }
+    if let Some(broker) = enforcement::ignoring_broker(&request.shard.image.current()) {
+        let text = format!(
+            "Broker {} has no authorizer, and would ignore the ACLs; restart it with \
+             authorizer.class.name first.",
+            broker.0
+        );
         return Err((ErrorCode::POLICY_VIOLATION, text));
     }
     let parsed: Vec<Result<Acl, Error>> = creations.iter().map(parse).collect();

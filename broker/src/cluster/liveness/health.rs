@@ -1,5 +1,6 @@
 //! Whether this node can do its work, for `GET /health`.
 
+use crate::security::enforcement;
 use crate::shard::Shard;
 
 /// Returns why this node is not healthy. Runs on the controller's shard.
@@ -23,6 +24,8 @@ fn other_problem(shard: &Shard) -> Option<&'static str> {
             Some(_) => "the active controller cannot connect to this broker to send it metadata",
             None => "no controller is active",
         })
+    } else if enforcement::ignores_acls(&shard.config, &controller.image()) {
+        Some("this node has no authorizer, and ignores the cluster's ACLs")
     } else if !shard.config.is_broker() {
         None
     } else if shard.cluster.liveness.is_stopping.get() {

@@ -3,12 +3,26 @@
 
 use std::fmt::{Display, Write};
 
+use ringlane_client::metrics::WITHHELD;
 use ringlane_reactor::{BUCKETS_US, Durations};
 
 use crate::shard::metrics::Metrics;
 
 /// The page is no longer. Rows that are added later are left out.
 const PAGE_BYTES_MAX: usize = 16 << 20;
+
+/// The labels whose values only those may see who may describe the cluster.
+const NAME_LABELS: [&str; 5] = ["topic", "group", "user", "client_id", "endpoint"];
+
+/// What a page does with the series that have one of [`NAME_LABELS`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Names {
+    Shown,
+    /// They count as left out, which raises an alert.
+    Withheld,
+    /// No scraper could log in to get them, so an alert would be of no use.
+    Omitted,
+}
 
 /// How Prometheus takes the values of a family.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -321,7 +335,7 @@ families! {
     CatchUpSeconds: Gauge, "catch_up_left_seconds", ["topic", "partition", "broker"],
         "Time until a follower is in sync. Absent while its lag is not shrinking.";
     RowsLeftOut: Gauge, "rows_left_out", [],
-        "Partition and group series omitted to limit the response's size.";
+        "Series omitted to limit the response's size, or because the scraper may not see names.";
 }
 
 /// A name on the page.
@@ -344,18 +358,20 @@ pub(crate) struct Page {
     families: Vec<String>,
     bytes: usize,
     left_out: usize,
+    names: Names,
+    has_withheld: bool,
 }
 
 impl Page {
     /// Begins a page with the counters of all shards.
-    pub(crate) fn new(counters: impl Fn(&str) -> u64) -> Self {
+    pub(crate) fn new(names: Names, counters: impl Fn(&str) -> u64) -> Self {
         let mut text = String::new();
         for (name, meaning) in Metrics::COUNTERS {
             let row = counter(name, meaning);
             let _ = writeln!(text, "{}{} {}", head(&row), row.name, counters(name));
         }
         let families = vec![String::new(); Family::ALL.len()];
-        Self { counters: text, families, bytes: 0, left_out: 0 }
+        Self { counters: text, families, bytes: 0, left_out: 0, names, has_withheld: false }
     }
 
     /// Adds a value; `labels` are those of the family, in order.
@@ -392,6 +408,11 @@ impl Page {
         }
         let row = family.row();
         assert_eq!(labels.len(), row.labels.len(), "{} has its labels", row.name);
+        if self.names != Names::Shown && row.labels.iter().any(|it| NAME_LABELS.contains(it)) {
+            self.left_out += usize::from(self.names == Names::Withheld);
+            self.has_withheld = true;
+            return;
+        }
         let text = &mut self.families[family as usize];
         let before = text.len();
         text.push_str(&row.name);
@@ -423,6 +444,9 @@ impl Page {
         self.bytes = 0;
         self.add(Family::RowsLeftOut, &[], self.left_out);
         let mut text = self.counters;
+        if self.has_withheld {
+            text.insert_str(0, &format!("{WITHHELD}\n"));
+        }
         for (family, values) in Family::ALL.iter().zip(self.families) {
             if !values.is_empty() {
                 text.push_str(&head(&family.row()));
@@ -453,7 +477,7 @@ mod tests {
 
     #[test]
     fn values_of_a_family_stand_together_under_their_meaning() {
-        let mut page = Page::new(|name| u64::from(name == "requests"));
+        let mut page = Page::new(Names::Shown, |name| u64::from(name == "requests"));
         page.add(Family::Brokers, &["live"], 2);
         page.add(Family::Connections, &[], 7);
         page.add(Family::Brokers, &["a \"b\"\\\n"], 1);
@@ -473,7 +497,7 @@ mod tests {
         let mut durations =
             Durations { total: std::time::Duration::from_millis(3), ..Durations::default() };
         (durations.buckets[0], durations.buckets[15]) = (2, 1);
-        let mut page = Page::new(|_| 0);
+        let mut page = Page::new(Names::Shown, |_| 0);
         page.add_durations(Family::RequestDuration, &["Fetch"], &durations);
         let text = page.finish();
         for line in [
@@ -492,7 +516,7 @@ mod tests {
 
     #[test]
     fn a_page_without_room_says_what_it_lacks() {
-        let mut page = Page::new(|_| 0);
+        let mut page = Page::new(Names::Shown, |_| 0);
         let topic = "t".repeat(1 << 20);
         for partition in 0..20 {
             page.add(Family::PartitionBytes, &[&topic, &partition.to_string()], 0);
@@ -500,6 +524,18 @@ mod tests {
         let text = page.finish();
         assert!(text.len() < PAGE_BYTES_MAX + (2 << 20));
         assert!(text.ends_with("\nringlane_rows_left_out 4\n"), "16 have room, and one more");
+    }
+
+    /// A new label must be listed here or in `NAME_LABELS`.
+    #[test]
+    fn every_label_is_known_to_be_a_name_or_harmless() {
+        let harmless = "api stage window error shard use version metadata_level commit state kind \
+            broker fault directory cause type listener mirror status setting";
+        for row in Family::ALL.iter().map(|family| family.row()) {
+            let is_harmless = |label: &&str| harmless.split(' ').any(|it| it == *label);
+            let is_withheld = row.labels.iter().any(|label| NAME_LABELS.contains(label));
+            assert!(is_withheld || row.labels.iter().all(is_harmless), "{}", row.name);
+        }
     }
 
     /// docs/reference/metrics.md has this table.

@@ -17,7 +17,7 @@ fn world() -> (Simulation, HostId) {
     let server = simulation.host("server", SERVER, 1);
     let client = simulation.host("client", CLIENT, 1);
     simulation.start(server, |reactor| async move {
-        let page = |route| async move {
+        let page = |route, _| async move {
             match route {
                 Route::Metrics => Ok("a 1\n".to_owned()),
                 _ => Err("fenced\n".to_owned()),

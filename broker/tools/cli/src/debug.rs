@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use regex::Regex;
+use ringlane_client::metrics::{ReadMetrics, WITHHELD};
 use ringlane_client::{
     Admin, Client, ConfigResource, ConfigSource, NodeId, balance, cluster, groups, load, log_dirs,
+    manage,
 };
 use ringlane_http::http::Request;
 use ringlane_properties::{HIDDEN, is_secret, is_sensitive};
@@ -49,7 +51,8 @@ struct Bundle {
     /// The file, or - for standard output. An existing file is replaced.
     #[arg(long, value_name = "FILE", default_value = "ringlane-debug.json")]
     out: PathBuf,
-    /// Add the metrics from these listeners (ringlane.metrics.listener).
+    /// Add the metrics from these listeners (ringlane.metrics.listener). Series that need a login
+    /// are read from the brokers, with the credentials of this command.
     #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',')]
     metrics: Vec<String>,
     #[command(flatten)]
@@ -130,13 +133,6 @@ async fn busiest(client: &Client) -> Result<Value, Failure> {
 
 /// `unreachable` lists the brokers that did not respond a moment ago.
 async fn brokers(client: &Client, deadline: Instant, unreachable: &Value) -> Value {
-    let mut ids = Vec::new();
-    let list = async {
-        let brokers = cluster::describe(client).await?.brokers;
-        ids.extend(brokers.iter().filter(|broker| !broker.is_fenced).map(|broker| broker.id));
-        Ok(json!({}))
-    };
-    let mut all = part(client, "the brokers", deadline, list).await;
     let describe = async |id: NodeId| {
         if unreachable.as_array().is_some_and(|ids| ids.contains(&id.into())) {
             let error = json!({ "error": "the broker is unreachable" });
@@ -148,6 +144,22 @@ async fn brokers(client: &Client, deadline: Instant, unreachable: &Value) -> Val
             "disks": part(client, &name("disks"), deadline, disks(client, id)).await,
         })
     };
+    of_live_brokers(client, deadline, describe).await
+}
+
+/// Returns what `describe` gives for each live broker, by its id.
+async fn of_live_brokers(
+    client: &Client,
+    deadline: Instant,
+    describe: impl AsyncFn(NodeId) -> Value,
+) -> Value {
+    let mut ids = Vec::new();
+    let list = async {
+        let brokers = cluster::describe(client).await?.brokers;
+        ids.extend(brokers.iter().filter(|broker| !broker.is_fenced).map(|broker| broker.id));
+        Ok(json!({}))
+    };
+    let mut all = part(client, "the brokers", deadline, list).await;
     let described = join_bounded(AT_ONCE, ids.iter().map(|id| Box::pin(describe(*id)))).await;
     ids.iter().zip(described).for_each(|(id, broker)| all[id.to_string()] = broker);
     all
@@ -156,11 +168,29 @@ async fn brokers(client: &Client, deadline: Instant, unreachable: &Value) -> Val
 async fn metrics_pages(client: &Client, deadline: Instant, addresses: &[String]) -> Value {
     let page = |address| Box::pin(part(client, "the metrics", deadline, metrics(client, address)));
     let pages = join_bounded(AT_ONCE, addresses.iter().map(String::as_str).map(page)).await;
+    let lacks_names = pages.iter().any(|page| page[0] == WITHHELD);
     let mut all = Value::Null;
     for (at, (address, page)) in addresses.iter().zip(pages).enumerate() {
         all[at.to_string()] = json!({ "address": address, "page": page });
     }
+    if lacks_names {
+        all["with_names"] = whole_pages(client, deadline).await;
+    }
     all
+}
+
+/// Returns the page of each live broker, by its id. The metrics listener has no TLS, so the
+/// command's password must not go there.
+async fn whole_pages(client: &Client, deadline: Instant) -> Value {
+    let page = async |id: NodeId| {
+        let read = async { Ok(series(&manage::call_node(client, id, &ReadMetrics {}).await?)) };
+        part(client, &format!("the metrics of broker {id}"), deadline, read).await
+    };
+    of_live_brokers(client, deadline, page).await
+}
+
+fn series(page: &str) -> Value {
+    page.lines().filter(|line| !line.starts_with('#') || *line == WITHHELD).collect()
 }
 
 async fn settings(client: &Client, id: NodeId) -> Result<Value, Failure> {
@@ -231,7 +261,7 @@ async fn metrics(client: &Client, address: &str) -> Result<Value, Failure> {
     if !response.status().is_success() {
         return Err(format!("{address} responds with {}", response.status()).into());
     }
-    Ok(String::from_utf8_lossy(response.body()).lines().filter(|it| !it.starts_with('#')).collect())
+    Ok(series(&String::from_utf8_lossy(response.body())))
 }
 
 /// Kafka and older brokers publish a rack to which a stray backslash has joined a secret.

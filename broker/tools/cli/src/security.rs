@@ -21,7 +21,7 @@ use crate::failure::Failure;
 use crate::output;
 use certificates::Authority;
 use nodes::{Address, Node};
-use settings::Cluster;
+use settings::{Cluster, METRICS_USER};
 
 /// Where the packages' systemd unit reads its settings, and where it may write data.
 const PACKAGED_DIR: &str = "/etc/ringlane";
@@ -88,7 +88,7 @@ impl Security {
 
 impl Init {
     fn run(self) -> Result<(), Failure> {
-        let (now, password) = time_and_password()?;
+        let (now, [password, metrics_password]) = time_and_passwords()?;
         let mut cluster = Cluster {
             nodes: nodes::assign(&self.nodes).map_err(Failure::Usage)?,
             out: absolute(&self.out)?,
@@ -96,6 +96,7 @@ impl Init {
             data_dir: self.data_dir.as_deref().map(absolute).transpose()?,
             admin: self.admin,
             password,
+            metrics_password,
         };
         if is_packaged(&cluster) {
             cluster.data_dir.get_or_insert_with(|| PACKAGED_DATA_DIR.to_owned());
@@ -125,6 +126,9 @@ fn user_name(text: &str) -> Result<String, &'static str> {
     if text == "ANONYMOUS" {
         return Err("this name is reserved for unauthenticated clients");
     }
+    if text == METRICS_USER {
+        return Err("this name is reserved for the scraper of the metrics");
+    }
     Ok(text.to_owned())
 }
 
@@ -138,14 +142,16 @@ fn absolute(path: &Path) -> Result<String, Failure> {
     Ok(text.trim_end_matches('/').to_owned())
 }
 
-/// Returns the time since the Unix epoch and a password of 192 random bits.
-fn time_and_password() -> Result<(Duration, Secret), String> {
+/// Returns the time since the Unix epoch and two passwords of 192 random bits.
+fn time_and_passwords() -> Result<(Duration, [Secret; 2]), String> {
     let (sender, receiver) = mpsc::channel();
     let outcome = run_shards(&ShardConfig::single(), move |reactor| {
-        let mut bytes = [0; 24];
-        reactor.fill_secure(&mut bytes);
+        let passwords = [[0; 24]; 2].map(|mut bytes| {
+            reactor.fill_secure(&mut bytes);
+            Secret::new(URL_SAFE_NO_PAD.encode(bytes))
+        });
         let now = Duration::from_millis(reactor.wall_clock_ms().unsigned_abs());
-        let _ = sender.send((now, Secret::new(URL_SAFE_NO_PAD.encode(bytes))));
+        let _ = sender.send((now, passwords));
         std::future::ready(Ok(()))
     });
     outcome.map_err(|error| error.to_string())?;
@@ -163,6 +169,7 @@ fn files(
         ("ca.key".into(), authority.key()),
         ("admin.properties".into(), cluster.java_client()),
         ("admin-librdkafka.properties".into(), cluster.librdkafka_client()),
+        ("metrics.password".into(), cluster.metrics_password.expose().to_owned()),
     ];
     for node in &cluster.nodes {
         let own = [
@@ -226,6 +233,7 @@ fn guide(cluster: &Cluster) -> String {
   node-N/                      a node's settings, key and certificate
   admin.properties             logs in as {admin}, for ringlane and Java clients
   admin-librdkafka.properties  the same for kcat and other librdkafka clients
+  metrics.password             for Prometheus, whose user {METRICS_USER} may only read the metrics
   ca.pem                       the CA certificate, which every client needs
   ca.key                       signs new nodes: move it to a safe place
 

@@ -62,6 +62,17 @@ impl BrokerConfig {
         class.is_some_and(|class| security::AUTHORIZERS.contains(&class))
     }
 
+    /// Whether the settings say nothing about an authorizer, not even that there is none.
+    pub fn omits_authorizer(&self) -> bool {
+        self.security.get("authorizer.class.name").is_none()
+    }
+
+    /// Whether `ringlane.metrics.allowed.users` includes `principal`.
+    pub fn allows_metrics_to(&self, principal: &str) -> bool {
+        let listed = self.security.get("ringlane.metrics.allowed.users").unwrap_or_default();
+        security::principals(listed).any(|it| it == principal || it == "User:*")
+    }
+
     /// The principals of `super.users`, each as `TYPE:NAME`.
     pub fn super_users(&self) -> Vec<&str> {
         security::principals(self.security.get("super.users").unwrap_or_default()).collect()

@@ -193,11 +193,15 @@ pub const SECURITY_SETTINGS: &[SecuritySetting] = rows! {
         "Time between removals of expired delegation tokens.";
 
     "authorizer.class.name" = "", Class(AUTHORIZERS),
-        "Set to org.apache.kafka.metadata.authorizer.StandardAuthorizer to enforce ACLs.";
+        "Set to org.apache.kafka.metadata.authorizer.StandardAuthorizer to enforce ACLs. While \
+         the cluster has ACLs, a node without it starts only if it is set to an empty value.";
     "super.users" = "", Principals,
         "Principals that may do everything, separated by semicolons: User:admin;User:node.";
     "allow.everyone.if.no.acl.found" = "false", Boolean,
         "Allow every operation on a resource that has no ACL.";
+    "ringlane.metrics.allowed.users" = "", Principals,
+        "With an authorizer: who gets the metrics that name topics, groups and users without \
+         having Describe on the cluster. User:* includes scrapers without a login.";
     "principal.builder.class" = "", Class(&[PRINCIPAL_BUILDER, strimzi::PRINCIPAL_BUILDER]),
         "Only Kafka's default and Strimzi's OAuth builder are supported.";
     "ringlane.remote.access.key.id" = "", Text,

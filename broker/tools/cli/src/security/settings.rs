@@ -9,6 +9,9 @@ use super::nodes::Node;
 const CONTROLLER: (&str, u16) = ("CONTROLLER", 1);
 const LISTENERS: [(&str, u16); 3] = [("CLIENT", 0), CONTROLLER, ("INTERNAL", 2)];
 
+/// It has no ACL, because its password reaches the metrics listener unencrypted.
+pub(super) const METRICS_USER: &str = "metrics";
+
 const FIRST_METRICS_PORT: u16 = 9404;
 const FIRST_CONSOLE_PORT: u16 = 9480;
 
@@ -17,6 +20,7 @@ pub(super) struct Cluster {
     pub(super) nodes: Vec<Node>,
     pub(super) admin: String,
     pub(super) password: Secret,
+    pub(super) metrics_password: Secret,
     pub(super) out: String,
     pub(super) install_dir: String,
     pub(super) data_dir: Option<String>,
@@ -86,7 +90,7 @@ ssl.truststore.type=PEM
 ssl.truststore.location={home}/ca.pem
 ssl.client.auth=required
 
-# Clients log in with a password. After the first start, the initial user and
+# Clients log in with a password. After the first start, the initial users and
 # secrets.properties can be removed.
 listener.name.client.ssl.client.auth=none
 sasl.enabled.mechanisms=SCRAM-SHA-512,SCRAM-SHA-256
@@ -95,6 +99,7 @@ ringlane.sasl.scram.initial.users=${{file:{home}/secrets.properties:initial.user
 # Everything that no ACL allows is denied, except to super users.
 authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
 super.users=User:{admin};User:CN={NODE_NAME}
+ringlane.metrics.allowed.users=User:{METRICS_USER}
 ringlane.audit.log.file={audit}
 "
         )
@@ -102,7 +107,11 @@ ringlane.audit.log.file={audit}
 
     pub(super) fn secrets(&self) -> String {
         let (admin, password) = (&self.admin, self.password.expose());
-        format!("initial.users=SCRAM-SHA-512=[name={admin},password={password}]\n")
+        format!(
+            "initial.users=SCRAM-SHA-512=[name={admin},password={password}],\
+             SCRAM-SHA-512=[name={METRICS_USER},password={}]\n",
+            self.metrics_password.expose()
+        )
     }
 
     pub(super) fn java_client(&self) -> String {

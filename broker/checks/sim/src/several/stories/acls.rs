@@ -11,7 +11,7 @@ use ringlane_wire::messages::FetchRequest;
 use ringlane_wire::messages::create_acls::AclCreation;
 use ringlane_wire::messages::fetch::{FetchPartition, FetchTopic};
 
-use super::{TOPIC, create, put, put_once};
+use super::{TOPIC, create, put, put_once, wait_for_error};
 use crate::client::{Client, decode};
 use crate::faults::Fault;
 use crate::several::guarded::{self, acl};
@@ -133,6 +133,39 @@ fn acls_need_an_authorizer_and_a_finished_upgrade() {
         assert_eq!(add(&mut brokers, vec![acl(Allow, All, TOPIC)]), Some(expected));
         brokers.stop([1]);
         guarded::enable(&mut brokers);
+    }
+}
+
+#[test]
+fn a_node_without_an_authorizer_starts_beside_acls_only_on_request() {
+    let mut brokers = secured(3);
+    brokers.stop([3]);
+    assert_eq!(add(&mut brokers, vec![acl(Deny, Read, TOPIC)]), None);
+    brokers.settings.retain(|setting| !setting.starts_with("authorizer."));
+    // The first time, its own metadata lacks the ACL.
+    for _ in 0..2 {
+        brokers.boot(3);
+        wait_for_error(&mut brokers, 3, "the cluster has ACLs");
+    }
+    brokers.set("authorizer.class.name=");
+    for node in [3, 2, 1] {
+        brokers.stop([node]);
+        brokers.start();
+    }
+    put(&mut brokers, "open");
+    assert_eq!(super::all(&mut brokers), ["open"]);
+}
+
+#[test]
+fn acls_wait_until_every_broker_has_an_authorizer() {
+    let mut brokers = Brokers::serving(0);
+    guarded::enable(&mut brokers);
+    for node in brokers.nodes() {
+        brokers.stop([node]);
+        brokers.start();
+        brokers.simulation.run_for(Duration::from_secs(1));
+        let expected = (node < 3).then_some(ErrorCode::POLICY_VIOLATION);
+        assert_eq!(add(&mut brokers, vec![acl(Deny, Read, TOPIC)]), expected);
     }
 }
 

@@ -1,6 +1,7 @@
 //! Clusters in which clients, brokers and controllers all log in with SCRAM.
 
 mod credentials;
+mod metrics;
 mod protocol;
 mod revocation;
 mod session;

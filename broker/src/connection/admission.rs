@@ -9,7 +9,7 @@ use tracing::{debug, info};
 
 use super::logins::{EVICTED, PendingLogin};
 use crate::apis::Peer;
-use crate::security::{Principal, Proof, Session};
+use crate::security::{Proof, Session, certificates};
 use crate::shard::Shard;
 
 pub(super) const LOGIN_TIMEOUT: &str = "ringlane.security.login.timeout.ms";
@@ -103,10 +103,8 @@ fn identify(
     let anonymous = peer.session();
     let has_sasl = shard.config.security_protocol(&anonymous.listener).has_sasl();
     if let Some(subject) = accepted.subject.as_ref().filter(|_| !has_sasl) {
-        let user = acceptor.context().user_of(subject).ok_or_else(|| {
-            format!("no rule of ssl.principal.mapping.rules maps the subject {subject:?} to a user")
-        })?;
-        let principal = Principal::user(&user);
+        let principal = certificates::principal_of(&shard.config, &acceptor.context(), subject);
+        let principal = principal.map_err(|problem| problem.to_string())?;
         let session = Session { principal, mechanism: Some(SSL), ..(*anonymous).clone() };
         shard.audit.login(&session);
         peer.set_session(session);

@@ -2,6 +2,7 @@
 
 pub(crate) mod audit;
 mod authorizer;
+pub(crate) mod certificates;
 pub(crate) mod endpoints;
 pub(crate) mod enforcement;
 mod proof;

@@ -108,6 +108,16 @@ fn the_mapped_subject_is_the_principal() {
 }
 
 #[test]
+fn an_empty_subject_is_no_principal_for_an_authorizer() {
+    let Some(site) = Site::new() else { return };
+    site.pki.run("issue nameless ca / subjectAltName=critical,DNS:a.test");
+    let node = start(&site, AUTHORIZER);
+    site.write_client("client", "ssl.keystore.location=nameless.pem");
+    site.run(&address(&node, "SSL"), "client", "topic list").unwrap_err();
+    wait_for_log(&node, "gives an empty user name");
+}
+
+#[test]
 fn before_its_login_a_connection_gets_little_time_few_bytes_and_no_handshake() {
     let Some(site) = Site::new() else { return };
     let more = "ringlane.security.login.timeout.ms=1000\ninter.broker.listener.name=SSL";

@@ -39,7 +39,7 @@ pub(crate) async fn caller(service: &Service, request: &Request) -> Result<Rc<Ca
             let unmapped = || {
                 Error::new(
                     error::UNAUTHENTICATED,
-                    "No rule of ssl.principal.mapping.rules maps the certificate.",
+                    "No rule of ssl.principal.mapping.rules maps the certificate to a name.",
                 )
             };
             (service.host.principal_of(subject).ok_or_else(unmapped), "SSL")

@@ -21,7 +21,7 @@ use crate::config::BrokerConfig;
 use crate::config::http::{HttpListener, TLS_LISTENER};
 use crate::connection::delegation;
 use crate::peers;
-use crate::security::{Operation, Principal, Resource, Session, endpoints};
+use crate::security::{Operation, Resource, Session, certificates, endpoints};
 use crate::server::{ListenerAddresses, tasks};
 use crate::shard::{CONTROLLER_SHARD, Shard};
 use crate::start_error::{StartError, failed};
@@ -258,8 +258,8 @@ impl Host for Broker {
     }
 
     fn principal_of(&self, subject: &str) -> Option<String> {
-        let user = self.shard.transport.acceptor(TLS_LISTENER)?.context().user_of(subject)?;
-        Some(Principal::user(&user).as_str().to_owned())
+        let context = self.shard.transport.acceptor(TLS_LISTENER)?.context();
+        Some(certificates::principal_of(&self.shard.config, &context, subject).ok()?.to_string())
     }
 
     fn may_share_producer(&self, caller: &Identity, shared: SocketAddr, topic: &str) -> bool {

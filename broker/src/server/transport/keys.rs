@@ -11,6 +11,7 @@ use tracing::{error, info, warn};
 
 use crate::config::BrokerConfig;
 use crate::config::http::TLS_LISTENER;
+use crate::security::certificates;
 use crate::shard::{Shard, TlsStatus};
 use crate::start_error::{StartError, failed};
 
@@ -89,11 +90,10 @@ pub(super) fn objection(
     now_ms: i64,
 ) -> Option<String> {
     let subject = &context.certificate()?.subject;
-    let is_unmapped = context.authenticates_clients()
-        && !config.security_protocol(listener).has_sasl()
-        && context.user_of(subject).is_none();
-    let unmapped = || format!("no rule of ssl.principal.mapping.rules maps {subject:?}");
-    context.peer_objection(host, now_ms).or_else(|| is_unmapped.then(unmapped))
+    let is_login =
+        context.authenticates_clients() && !config.security_protocol(listener).has_sasl();
+    let unmapped = certificates::principal_of(config, context, subject).err().filter(|_| is_login);
+    context.peer_objection(host, now_ms).or_else(|| Some(unmapped?.to_string()))
 }
 
 impl Keys {
@@ -126,13 +126,6 @@ impl Keys {
         let invalid = self.context.certificate().and_then(|it| it.validity_problem(now_ms));
         if let Some(problem) = invalid.filter(|_| self.is_between_nodes) {
             return Err(problem);
-        }
-        if self.source.uses_system_cas() && self.context.authenticates_clients() {
-            warn!(
-                listener,
-                "ssl.client.auth accepts certificates of every public CA; set \
-                 ssl.truststore.location to your own CA"
-            );
         }
         let is_alone = shard.config.quorum() == ringlane_controller::Quorum::Alone;
         let objection = self.peer_objection(&self.context, &shard.config, now_ms);

@@ -17,6 +17,19 @@ const EXCLUDED: u8 = 0xa1;
 
 const MALFORMED: Defect = Defect::Malformed("its name constraints are invalid or unsupported");
 
+/// What becomes of the constraints that Java ignores: those of a trust anchor, and those that are
+/// not critical and have an entry that it cannot read.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub(crate) enum Strictness {
+    /// They are ignored.
+    Java,
+    /// Their entries apply as far as they can be evaluated.
+    #[default]
+    Applicable,
+    /// They apply, and an entry that cannot be evaluated rejects the chain.
+    All,
+}
+
 #[derive(Default)]
 pub(super) struct Constraints<'a> {
     permitted: Vec<GeneralName<'a>>,
@@ -25,16 +38,33 @@ pub(super) struct Constraints<'a> {
 
 impl<'a> Constraints<'a> {
     /// Parses the extension itself, because x509-parser drops the parts that it cannot read.
-    /// Unless `is_strict`, one that is not critical is ignored where Java cannot read it.
-    pub(super) fn of(ca: &X509Certificate<'a>, is_strict: bool) -> Result<Option<Self>, Defect> {
-        let extension = ca.get_extension_unique(&OID_X509_EXT_NAME_CONSTRAINTS);
-        let Some(extension) = extension.map_err(|_| MALFORMED)? else { return Ok(None) };
-        let constraints = Self::parse(extension.value).ok_or(MALFORMED)?;
-        let bases = || constraints.permitted.iter().chain(&constraints.excluded);
-        if !is_strict && !extension.critical && bases().any(is_unreadable_in_java) {
+    pub(super) fn of(
+        ca: &X509Certificate<'a>,
+        is_anchor: bool,
+        strictness: Strictness,
+    ) -> Result<Option<Self>, Defect> {
+        if is_anchor && strictness == Strictness::Java {
             return Ok(None);
         }
-        if bases().all(is_usable) { Ok(Some(constraints)) } else { Err(MALFORMED) }
+        let extension = ca.get_extension_unique(&OID_X509_EXT_NAME_CONSTRAINTS);
+        let Some(extension) = extension.map_err(|_| MALFORMED)? else { return Ok(None) };
+        let mut constraints = Self::parse(extension.value).ok_or(MALFORMED)?;
+        let is_ignored_in_java =
+            is_anchor || !extension.critical && constraints.bases().any(is_unreadable_in_java);
+        match strictness {
+            Strictness::Java if is_ignored_in_java => return Ok(None),
+            Strictness::Applicable if is_ignored_in_java => {
+                for bases in [&mut constraints.permitted, &mut constraints.excluded] {
+                    bases.retain(|base| is_usable(base) && is_comparable(base));
+                }
+            }
+            _ => {}
+        }
+        if constraints.bases().all(is_usable) { Ok(Some(constraints)) } else { Err(MALFORMED) }
+    }
+
+    fn bases(&self) -> impl Iterator<Item = &GeneralName<'a>> {
+        self.permitted.iter().chain(&self.excluded)
     }
 
     fn parse(der: &'a [u8]) -> Option<Self> {
@@ -110,6 +140,12 @@ fn is_unreadable_in_java(base: &GeneralName<'_>) -> bool {
         GeneralName::URI(base) => base.is_empty() || !is_uri_base(base),
         _ => false,
     }
+}
+
+/// Returns whether [`contains`] can compare names of this type.
+fn is_comparable(base: &GeneralName<'_>) -> bool {
+    use GeneralName::{DNSName, DirectoryName, IPAddress, RFC822Name, URI};
+    matches!(base, DNSName(_) | DirectoryName(_) | IPAddress(_) | RFC822Name(_) | URI(_))
 }
 
 fn is_usable(base: &GeneralName<'_>) -> bool {

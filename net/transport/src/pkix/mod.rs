@@ -16,6 +16,7 @@ mod policy;
 mod signature;
 mod trust;
 
+pub(crate) use constraints::Strictness;
 pub(crate) use defect::Defect;
 pub(crate) use extensions::Purpose;
 pub(crate) use handshake::{HANDSHAKE_SCHEMES, handshake_scheme};

@@ -149,12 +149,10 @@ impl<'a> Search<'a> {
         }
         self.check_algorithms(path[0])?;
         policies.finish(path[0])?;
-        // Java takes only the name and the key of an anchor, as RFC 5280 allows.
-        let is_strict = self.store.restrictions.has_strict_constraints;
-        for index in 1..path.len() + usize::from(is_strict) {
+        for index in 1..=path.len() {
             let (ca, is_anchor) = (path.get(index).copied().unwrap_or(anchor), index == path.len());
-            let constraints =
-                Constraints::of(ca, is_strict).map_err(|defect| of_issuer(ca, defect))?;
+            let constraints = Constraints::of(ca, is_anchor, self.store.restrictions.constraints);
+            let constraints = constraints.map_err(|defect| of_issuer(ca, defect))?;
             if let Some(constraints) = constraints {
                 check_names(&constraints, &path[..index], is_anchor, self.host)?;
             }

@@ -6,6 +6,7 @@ use rustls::pki_types::CertificateDer;
 use x509_parser::certificate::X509Certificate;
 
 use super::algorithms::DisabledAlgorithms;
+use super::constraints::Strictness;
 use super::extensions;
 use super::name::Name;
 use crate::certificate::parse;
@@ -14,8 +15,7 @@ use crate::certificate::parse;
 #[derive(Clone, Default, Debug)]
 pub(crate) struct Restrictions {
     pub(crate) disabled: DisabledAlgorithms,
-    /// Whether the name constraints that Java ignores apply.
-    pub(crate) has_strict_constraints: bool,
+    pub(crate) constraints: Strictness,
 }
 
 /// The trusted certificates.

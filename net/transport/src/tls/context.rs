@@ -151,6 +151,9 @@ fn session(connection: Result<Connection, rustls::Error>) -> Result<Box<Session>
 
 const NO_KEY: &str = "a TLS listener needs a key store with a private key and its certificate";
 
+const NO_TRUST_STORE: &str = "would accept the certificates of every public CA; set \
+    ssl.truststore.location to the CA of your clients";
+
 fn server_name(host: &str) -> Result<ServerName<'static>, Error> {
     // An IPv6 address may have brackets and a zone.
     let bare = host.trim_matches(['[', ']']).split('%').next().unwrap_or(host);
@@ -186,6 +189,9 @@ impl Inner {
             (_, Some(_)) => settings::client_auth(properties)?,
             (_, None) => return Err(properties.error("ssl.keystore.location", NO_KEY).into()),
         };
+        if client_auth != ClientAuth::None && source.uses_system_cas() {
+            return Err(properties.error("ssl.client.auth", NO_TRUST_STORE).into());
+        }
         let own_cas = trusted.iter().filter(|_| !source.uses_system_cas());
         let trust_not_after =
             own_cas.filter_map(|der| Some(CertificateSummary::of(der)?.not_after)).min();

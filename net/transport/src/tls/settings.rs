@@ -6,10 +6,11 @@ use rustls::version::{TLS12, TLS13};
 use rustls::{SupportedCipherSuite, SupportedProtocolVersion};
 
 use crate::java_security::CERTPATH;
-use crate::pkix::Restrictions;
+use crate::pkix::{Restrictions, Strictness};
 use crate::principal_rules::PrincipalRules;
 
 const PROTOCOLS: &str = "ssl.enabled.protocols";
+const DISABLED: &str = "ringlane.ssl.disabled.algorithms";
 const SUITES: &str = "ssl.cipher.suites";
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -49,10 +50,17 @@ pub(super) fn restrictions(
     properties: &Properties,
     from_java: &[Property],
 ) -> Result<Restrictions, PropertyError> {
-    let is_strict = properties.boolean("ringlane.ssl.strict.name.constraints")?;
-    let mut restrictions =
-        Restrictions { has_strict_constraints: is_strict == Some(true), ..Default::default() };
-    let own = properties.property("ringlane.ssl.disabled.algorithms").map(|list| (list, true));
+    let constraints = match properties.boolean("ringlane.ssl.strict.name.constraints")? {
+        None => Strictness::Applicable,
+        Some(false) => Strictness::Java,
+        Some(true) => Strictness::All,
+    };
+    let mut restrictions = Restrictions { constraints, ..Default::default() };
+    let own = properties.property(DISABLED).map(|list| (list, true));
+    if own.is_none() {
+        // Collisions of SHA-1 let the holder of one certificate forge another.
+        restrictions.disabled.add(DISABLED, "SHA1", true).expect("a valid entry");
+    }
     let java = from_java.iter().chain(properties.property(CERTPATH)).map(|list| (list, false));
     for (list, checks_names) in own.into_iter().chain(java) {
         let added = restrictions.disabled.add(&list.key, &list.value, checks_names);

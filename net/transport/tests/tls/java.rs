@@ -6,7 +6,7 @@ use crate::world::{ALLOW_RSA_CRATE, pair_at, run};
 /// `root KEY [EXTENSIONS]` starts a chain. `sub` and `leaf` take `EXTENSIONS [SUBJECT] [KEY]` and
 /// extend it, signing with the options in `$sign`. A `|` separates extensions. The chain is a
 /// client's, or after `dial HOST` that of a server.
-const FUNCTIONS: &str = r#"
+pub(crate) const FUNCTIONS: &str = r#"
 make_key() {
     case $1 in
         RSA*) options="${1%:*} -pkeyopt rsa_keygen_bits:${1#*:}" ;;
@@ -158,8 +158,8 @@ const REFUSED: &[(&str, &str)] = &[
 /// The result of a handshake with a chain, and Java's.
 pub(crate) type Verdict = (Result<(), String>, Result<(), String>);
 
-/// Both sides disable the algorithms in `disabled`, beside their defaults. Returns `None` if the
-/// test is skipped.
+/// Both sides disable the algorithms in `disabled`, and otherwise have Java's defaults. Returns
+/// `None` if the test is skipped.
 pub(crate) fn verdicts(scripts: &[&str], disabled: &'static str) -> Option<Vec<Verdict>> {
     // `java` compiles the source that it is given, which a JRE cannot.
     let (pki, count) = (Pki::new().filter(|_| is_installed("javac"))?, scripts.len());
@@ -179,7 +179,8 @@ pub(crate) fn verdicts(scripts: &[&str], disabled: &'static str) -> Option<Vec<V
             let presenting = format!("keystore.location=/row{index}.pem;{ALLOW_RSA_CRATE}");
             let checking = format!(
                 "keystore.location=/node.pem;client.auth=required;\
-                 truststore.location=/row{index}.trust;ringlane.ssl.disabled.algorithms={disabled}"
+                 truststore.location=/row{index}.trust;ringlane.ssl.disabled.algorithms={disabled};\
+                 ringlane.ssl.strict.name.constraints=false"
             );
             let connected = match host {
                 Some(host) => pair_at(&reactor, host, &presenting, &checking).await,

@@ -116,7 +116,7 @@ fn any_number_of_trusted_cas_may_have_the_same_name() {
 }
 
 #[test]
-fn the_constraints_of_a_trusted_ca_apply_only_on_request() {
+fn the_constraints_of_a_trusted_ca_apply_unless_they_are_turned_off() {
     let Some(pki) = Pki::new() else { return };
     pki.run(
         "ca narrow -addext 'nameConstraints=critical,permitted;DNS:elsewhere'
@@ -126,10 +126,49 @@ fn the_constraints_of_a_trusted_ca_apply_only_on_request() {
     for name in ["listed", "evading"] {
         let (server, client) =
             (format!("keystore.location=/{name}.pem"), "truststore.location=/narrow.crt");
-        assert_eq!(handshake(&pki, &server, client), Ok(None));
-        let strict = format!("{client};ringlane.ssl.strict.name.constraints=true");
-        assert_fails(&pki, &server, &strict, "name constraints");
+        let strict = |value| format!("{client};ringlane.ssl.strict.name.constraints={value}");
+        assert_eq!(handshake(&pki, &server, &strict(false)), Ok(None));
+        assert_fails(&pki, &server, &strict(true), "name constraints");
+        assert_fails(&pki, &server, client, "name constraints");
     }
+}
+
+#[test]
+fn by_default_sha_1_and_violations_of_readable_constraints_are_refused() {
+    let Some(pki) = Pki::new() else { return };
+    let rows = [
+        ("sign=-sha1; leaf", Some("SHA1withECDSA")),
+        ("sign=-sha1; root P-256; leaf", None),
+        ("sub nameConstraints=$BLANK; leaf $SAN=DNS:b.test", Some("name constraints")),
+        ("sub nameConstraints=$BLANK; leaf $SAN=DNS:a.test,IP:10.0.0.1", None),
+        ("root P-256 nameConstraints=critical,$BLANK; leaf $SAN=DNS:a.test", None),
+        ("sub \"$ONLY;otherName:$UPN:@a.test\"; pin; leaf \"$SAN=otherName:$UPN:b@a.test\"", None),
+    ];
+    for (index, (script, cause)) in rows.into_iter().enumerate() {
+        pki.run(&format!("{}start row{index}; {script}", crate::java::FUNCTIONS));
+        let server = format!("{SERVER};truststore.location=/row{index}.trust");
+        let client = format!("keystore.location=/row{index}.pem");
+        match cause {
+            Some(cause) => assert_fails(&pki, &server, &client, cause),
+            None => _ = handshake(&pki, &server, &client).expect(script),
+        }
+    }
+}
+
+#[test]
+fn client_certificates_need_a_trust_store() {
+    let Some(pki) = Pki::new() else { return };
+    run(&pki, async |reactor| {
+        for (mode, is_refused) in [("required", true), ("requested", true), ("none", false)] {
+            let settings = format!("{SERVER};truststore.location=;client.auth={mode}");
+            let error = load(&reactor, &settings).await.err().map(|error| error.to_string());
+            assert_eq!(
+                error.is_some_and(|it| it.contains("every public CA")),
+                is_refused,
+                "{mode}"
+            );
+        }
+    });
 }
 
 #[test]

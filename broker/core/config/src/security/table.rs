@@ -102,11 +102,12 @@ pub const SECURITY_SETTINGS: &[SecuritySetting] = rows! {
     "ssl.allow.san.changes" = "true", Boolean,
         "Accept a renewed certificate that lacks some of the old subject alternative names.";
     "ssl.engine.factory.class" = "", Class(&[ENGINE_FACTORY]), "Only Kafka's default is supported.";
-    "ringlane.ssl.disabled.algorithms" = "", List,
+    "ringlane.ssl.disabled.algorithms" = "SHA1", List,
         "Key and signature algorithms rejected in a peer's chain, as in Java's \
-         jdk.certpath.disabledAlgorithms: SHA1, RSA keySize < 2048.";
-    "ringlane.ssl.strict.name.constraints" = "false", Boolean,
-        "Apply the name constraints that Java ignores, such as those of a CA in the trust store.";
+         jdk.certpath.disabledAlgorithms: SHA1, RSA keySize < 2048. Empty rejects none.";
+    "ringlane.ssl.strict.name.constraints" = "", Boolean,
+        "Apply the name constraints that Java ignores, such as those of a CA in the trust store. \
+         If unset: those of their entries that can be evaluated.";
     "ringlane.ssl.allow.rsa.crate" = "false", Boolean,
         "Allow an RSA key that is not 2048, 3072 or 4096 bits, or has a small exponent. It signs \
          with the rsa crate, whose timing may leak the key.";

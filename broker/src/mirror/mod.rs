@@ -212,6 +212,10 @@ impl Host for ShardHost {
         self.shard.authorizer.is_enabled()
     }
 
+    fn allows_everyone_without_acls(&self) -> bool {
+        self.shard.config.allows_everyone_if_no_acl_found()
+    }
+
     fn acl_key(&self, acl: &ringlane_mirror::Acl) -> Option<Vec<u8>> {
         Some(acls::from_codes(acl)?.to_key())
     }

@@ -107,6 +107,29 @@ impl Credentials {
         })
     }
 
+    /// Returns the names that a broker's usual rules give to this login.
+    pub(crate) async fn likely_users(&self, reactor: &Reactor) -> Result<Vec<String>, ClientError> {
+        let named =
+            |login: &Password| Vec::from_iter((!login.is_token).then(|| login.user.clone()));
+        let subjects = |token: &str| {
+            let claims = ["sub", "preferred_username"].into_iter();
+            claims.filter_map(|claim| oauth::unverified_subject(token, claim)).collect()
+        };
+        Ok(match self {
+            Self::Plain(login) => named(login),
+            Self::Scram(_, login) => named(login),
+            Self::Token(token) => subjects(token.expose()),
+            Self::OAuth(bearer) => {
+                let message = bearer.message(reactor).await?;
+                oauth::Message::parse(&message).map(|it| subjects(&it.token)).unwrap_or_default()
+            }
+            Self::Kerberos { identity, .. } => {
+                let first = identity.principal.iter().filter_map(|it| it.split(['/', '@']).next());
+                first.map(str::to_owned).collect()
+            }
+        })
+    }
+
     /// Starts a login to `host`, and returns the first token.
     pub(crate) async fn start(
         &self,

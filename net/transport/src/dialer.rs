@@ -195,6 +195,28 @@ impl Dialer {
         }
     }
 
+    /// Returns the names that a broker's usual rules give to this client: those of its SASL login,
+    /// or else the subject and the common name of its certificate. Kafka has no API that tells.
+    ///
+    /// # Errors
+    /// No OAuth token can be had.
+    #[inline(never)]
+    pub fn likely_users<'a>(
+        &'a self,
+        reactor: &'a Reactor,
+    ) -> LocalFuture<'a, io::Result<Vec<String>>> {
+        Box::pin(async move {
+            if let Some(credentials) = &self.credentials {
+                return credentials.likely_users(reactor).await.map_err(io::Error::other);
+            }
+            let tls = self.tls.as_ref();
+            let subject = tls.and_then(|tls| Some(tls.borrow().certificate()?.subject.clone()));
+            let mut parts = subject.iter().flat_map(|subject| subject.split(','));
+            let common_name = parts.find_map(|part| Some(part.strip_prefix("CN=")?.to_owned()));
+            Ok(subject.into_iter().chain(common_name).collect())
+        })
+    }
+
     /// Connects to the first address of `host` that responds, and secures the connection.
     /// `timeout` applies to each step.
     ///

@@ -65,6 +65,8 @@ pub trait Host {
     }
     /// Whether the broker has an authorizer.
     fn enforces_acls(&self) -> bool;
+    /// Whether a resource without ACLs is open to everyone.
+    fn allows_everyone_without_acls(&self) -> bool;
     /// Returns the record key of an ACL that is valid here.
     fn acl_key(&self, acl: &Acl) -> Option<Vec<u8>>;
     /// Reverses [`Host::acl_key`].

@@ -20,7 +20,8 @@ pub fn client_message(token: &str, extensions: &[(String, String)]) -> Vec<u8> {
 #[derive(Clone)]
 pub struct Message {
     pub(super) authorization_id: String,
-    pub(super) token: String,
+    /// The bearer token, which nothing has verified.
+    pub token: String,
 }
 
 impl Message {

@@ -52,6 +52,7 @@ pub(super) async fn check(
         }
     };
     left_out::acls(round, &theirs).into_iter().for_each(|text| report.warn("ACLs", text));
+    acls::withhold_own_grants(round, &mut theirs);
     theirs.retain(|acl| host.acl_key(acl).is_some());
     let scope = acls::scope(round, plan);
     let wanted = scope.translate(&theirs);

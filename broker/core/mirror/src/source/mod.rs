@@ -84,6 +84,8 @@ pub(crate) struct Source {
     config: ClientConfig,
     properties: Properties,
     dialer: OnceCell<Dialer>,
+    /// The names that the mirror's login may have at the source. Known from its first connection.
+    users: OnceCell<Vec<String>>,
     /// Every connection must lead to this cluster: a name may be repointed during a migration.
     cluster_id: OnceCell<String>,
     addresses: RefCell<BTreeMap<i32, String>>,
@@ -107,6 +109,7 @@ impl Source {
             config,
             properties,
             dialer: OnceCell::new(),
+            users: OnceCell::new(),
             cluster_id: cluster_id.map(|id| OnceCell::from(id.to_owned())).unwrap_or_default(),
             addresses: RefCell::default(),
             connections: RefCell::default(),
@@ -116,6 +119,12 @@ impl Source {
 
     pub(crate) fn cluster_id(&self) -> &str {
         self.cluster_id.get().map_or("", String::as_str)
+    }
+
+    /// Returns whether the mirror logs in as `principal`.
+    pub(crate) fn is_own(&self, principal: &str) -> bool {
+        let mut users = self.users.get().into_iter().flatten();
+        users.any(|user| principal.strip_prefix("User:") == Some(user))
     }
 
     /// The brokers of the last metadata.
@@ -192,6 +201,10 @@ impl Source {
         let dialer = self.dialer().await?;
         let connection =
             Connection::open_with(&self.reactor, address, &self.config, dialer).await?;
+        if self.users.get().is_none() {
+            let users = dialer.likely_users(&self.reactor).await;
+            _ = self.users.set(users.map_err(|error| Error::Source(error.to_string()))?);
+        }
         let answer = call(&connection, METADATA_VERSION, &metadata_request(Some(&[]))).await?;
         let found = answer.decode::<MetadataRequest<'_>>()?.cluster_id.unwrap_or_default();
         let expected = self.cluster_id.get_or_init(|| found.to_owned());

@@ -18,7 +18,7 @@ use crate::host::{Acl, AclChange};
 use crate::lineage::Lineage;
 use crate::source::admin;
 use crate::stored::{self, Phase, acl_marker};
-use patterns::{Names, TOPIC, covers_any, is_denial};
+use patterns::{DESCRIBE, Names, TOPIC, covers_any, is_denial};
 use scope::Acls;
 pub(crate) use scope::{Scope, Wanted};
 
@@ -52,6 +52,7 @@ pub(super) async fn sync(
     }
     let Some(mut theirs) = admin::acls(&round.source).await? else { return Ok(()) };
     note(&theirs);
+    withhold_own_grants(round, &mut theirs);
     theirs.retain(|acl| host.acl_key(acl).is_some_and(|key| !lineage.acls.contains(&key)));
     let image = host.image();
     let owners = Owners::new(&image, round);
@@ -64,6 +65,22 @@ pub(super) async fn sync(
         round.commit_acls(records, changes).await?;
     }
     Ok(())
+}
+
+/// Returns whether `acl` allows something to the mirror's own user, who has no business here.
+pub(crate) fn is_own_grant(round: &Round, acl: &Acl) -> bool {
+    !is_denial(acl) && round.source.is_own(&acl.principal)
+}
+
+/// Removes the grants of the mirror's own user, which may read everything. Where a resource without
+/// ACLs is open to everyone, they become Describe, which keeps it closed to the others.
+pub(crate) fn withhold_own_grants(round: &Round, theirs: &mut Vec<Acl>) {
+    if round.host.allows_everyone_without_acls() {
+        let own = theirs.iter_mut().filter(|acl| is_own_grant(round, acl));
+        own.for_each(|acl| acl.operation = DESCRIBE);
+    } else {
+        theirs.retain(|acl| !is_own_grant(round, acl));
+    }
 }
 
 /// Returns what [`sync`] would work on.

@@ -114,6 +114,11 @@ pub(crate) fn acls(round: &Round, theirs: &[Acl]) -> Vec<String> {
          `ringlane export --only users` and `ringlane apply`, or use `ringlane acl`",
         &is_administrative,
     );
+    add(
+        "are not copied, because the mirror logs in as that user; if an application does too, \
+         grant its rights here with `ringlane acl`",
+        &|acl| super::acls::is_own_grant(round, acl),
+    );
     add("are not all valid on this cluster, and the invalid ones are not copied", &|acl| {
         round.host.acl_key(acl).is_none()
     });

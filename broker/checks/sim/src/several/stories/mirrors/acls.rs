@@ -1,13 +1,16 @@
 //! A mirror grants no more than its source, and its changes are in the audit log.
 
-use ringlane::security::Operation::{All, Read};
-use ringlane::security::PatternType;
+use ringlane::security::Operation::{All, Describe, Read};
 use ringlane::security::Permission::{Allow, Deny};
+use ringlane::security::{Operation, PatternType};
+use ringlane_transport::SecurityProtocol;
+use ringlane_wire::messages::DescribeAclsRequest;
 use ringlane_wire::messages::create_acls::AclCreation;
 use serde_json::Value;
 
 use super::*;
-use crate::client::TopicSpec;
+use crate::client::{TopicSpec, decode};
+use crate::several::secured::Security;
 
 const AUDIT_LOG: &str = "/audit/log";
 const PAYROLL: &str = "shop.payroll";
@@ -79,4 +82,48 @@ fn a_revocation_reaches_the_acls_that_an_earlier_mirror_has_created() {
     pair.source(|it| it.client(async |mut it| guarded::delete(&mut it, &grant()).await.unwrap()));
     mirror(&mut pair);
     pair.until(|pair| audited(pair).iter().any(|it| it == "DeleteAcls Allow shop."));
+}
+
+/// Returns the operations in the copy's ACLs of `principal`.
+fn operations(pair: &mut Pair, principal: &'static str) -> Vec<Operation> {
+    const ANY: i8 = 1;
+    let request = DescribeAclsRequest {
+        resource_type_filter: ANY,
+        resource_name_filter: None,
+        pattern_type_filter: ANY,
+        principal_filter: Some(principal),
+        host_filter: None,
+        operation: ANY,
+        permission_type: ANY,
+    };
+    let frame = pair.copy.client(async move |mut it| it.ask(&request).await.unwrap());
+    let resources = decode::<DescribeAclsRequest<'_>>(&frame).resources;
+    let acls = resources.iter().flat_map(|resource| &resource.acls);
+    acls.filter_map(|acl| Operation::from_code(acl.operation)).collect()
+}
+
+#[test]
+fn the_mirrors_own_user_gets_no_right_to_read() {
+    for (is_open, expected) in [(true, &[Describe][..]), (false, &[])] {
+        let security = Security {
+            brokers: SecurityProtocol::SaslPlaintext,
+            controllers: SecurityProtocol::SaslPlaintext,
+            mechanism: "PLAIN",
+            tls_version: "TLSv1.3",
+            has_authorizer: true,
+        };
+        let prepare_copy = |copy: &mut Brokers| {
+            copy.set(&format!("allow.everyone.if.no.acl.found={is_open}"));
+            copy.set("super.users=User:ANONYMOUS");
+        };
+        let mut pair = Pair::with_both(1, 1, |source| security.apply(source), prepare_copy);
+        let of = |principal| AclCreation { principal, ..guarded::acl(Allow, Read, TOPIC) };
+        let acls = ["User:client", "User:shop"].map(of);
+        pair.source(|it| {
+            it.client(async move |mut it| guarded::create(&mut it, &acls).await.unwrap())
+        });
+        pair.mirror_with(|_| {});
+        pair.until(|pair| operations(pair, "User:shop") == [Read]);
+        assert_eq!(operations(&mut pair, "User:client"), expected);
+    }
 }

@@ -255,3 +255,30 @@ fn an_export_names_what_it_leaves_out() {
     assert!(!notes.contains("exported") && !notes.contains("cannot be listed"), "{notes}");
     assert_eq!(it.export("export --only topics --prefix shop").1, "");
 }
+
+#[test]
+fn a_rule_that_cannot_match_is_refused_by_every_command() {
+    let cluster = Secured::start();
+    cluster.admin(0, "topic create t --partitions 1", "", None);
+    // A tab stands for a space, which would end the argument.
+    for (code, line, cause) in [
+        (1, "user create User:alice", "remove that prefix"),
+        (1, "user create alice\t", "ends with a space"),
+        (1, "quota set producer_byte_rate=1 --user User:alice", "remove that prefix"),
+        (1, "quota set producer_byte_rate=1 --user *", "no wildcard"),
+        (1, "quota set producer_byte_rate=1 --client-id app\t", "ends with a space"),
+        (1, "webhook create hook --topic t --user alice\t", "ends with a space"),
+        (2, "acl deny alice\t --operation read --topic t", "ends with a space"),
+        (2, "acl deny User:User:alice --operation read --topic t", "remove that prefix"),
+        (2, "token create --renewer alice\t", "ends with a space"),
+    ] {
+        let said = cluster.admin(code, line, "", None);
+        assert!(said.contains(cause), "{line}: {said}");
+    }
+    cluster.admin(0, "quota unset producer_byte_rate --user User:alice", "", None);
+    let user = "{apiVersion: kafka.strimzi.io/v1, kind: KafkaUser, metadata: {name: a}, spec: {
+        authorization: {type: simple, acls: [
+          {resource: {type: topic, name: t}, operations: [Read], host: localhost}]}}}";
+    let said = cluster.admin(1, "apply --file -", user, None);
+    assert!(said.contains("a host name would match nobody"), "{said}");
+}

@@ -3,6 +3,7 @@
 
 mod acl;
 mod index;
+pub mod matching;
 mod network;
 mod policy;
 mod principal;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use ringlane_acl::matching::{self, NeverMatches};
 use ringlane_controller::{
     Command, ConfigAlteration, ConfigChange, ConfigResource, Outcome, RecordChange,
 };
@@ -15,6 +16,7 @@ use serde_json::json;
 use crate::apis::{Handled, Request, errors, metadata_records};
 use crate::cluster;
 use crate::quota::{self, CLIENT_ID, IP, QuotaEntity, QuotaKind, QuotaName, USER, connections};
+use crate::security::sasl::users;
 use crate::security::{Operation, Resource};
 
 /// An entity as the request names it: types and names, `None` for the default.
@@ -55,6 +57,8 @@ async fn alter<'a>(
         let named = named(&entry.entity);
         let result = if !seen.insert(named.clone()) {
             Err("The request names this entity more than once.".to_owned())
+        } else if let Err(error) = check_names(request, &named, entry) {
+            Err(error.to_string())
         } else if named.contains_key(IP) {
             ip_changes(&named, entry).map(|changes| records.extend(changes))
         } else {
@@ -76,6 +80,17 @@ async fn alter<'a>(
         }
     }
     checked.into_iter().collect()
+}
+
+/// A quota that no client matches can still be removed.
+fn check_names(request: &Request, named: &Named, entry: &EntryData) -> Result<(), NeverMatches> {
+    if entry.ops.iter().all(|op| op.remove) {
+        return Ok(());
+    }
+    let name = |entity_type| named.get(entity_type).copied().flatten();
+    let user = name(USER).filter(|user| !users::exists(&request.shard.image.current(), user));
+    user.map_or(Ok(()), matching::check_user)?;
+    name(CLIENT_ID).map_or(Ok(()), matching::check_name)
 }
 
 fn audit(request: &Request, entry: &EntryData, result: &Fate) {

@@ -6,6 +6,7 @@ use std::net::Ipv4Addr;
 use std::rc::Rc;
 use std::time::Duration;
 
+use ringlane_acl::matching;
 use ringlane_client::webhooks::{
     BrokerDeliveries, CreateEndpoint, Deliveries, DescribeDeliveries, EndpointInfo, ListEndpoints,
     RevokeEndpoint, RotateEndpoint,
@@ -70,6 +71,7 @@ pub(super) async fn create(
         if Principal::parse(principal).is_none_or(|parsed| matches!(parsed.name(), "" | "*")) {
             return Err(invalid("Specify exactly one principal, such as User:github."));
         }
+        matching::check_principal(principal).map_err(invalid)?;
         if !scheme.is_of_0_7() && image.metadata_level() < MetadataLevel::V10 {
             let text = format!(
                 "This authentication scheme needs {}; finish the upgrade first.",

@@ -2,6 +2,7 @@
 //! One user's changes succeed or fail together. Deleting a user's last credential also revokes the
 //! user's delegation tokens and webhook endpoints.
 
+use ringlane_acl::matching;
 use ringlane_controller::{ClusterImage, RecordChange};
 use ringlane_sasl::scram::{Credential, Hash, ITERATIONS_MAX, ITERATIONS_MIN};
 use ringlane_sorted::{SortedMap, SortedSet};
@@ -143,6 +144,10 @@ fn plan(
     }
     if user.len() > FIELD_BYTES_MAX {
         return Err(unacceptable("Username must not be longer than 1024 bytes"));
+    }
+    // An existing user has shown that the name is meant, and must be able to change its password.
+    if alterations.iter().any(|one| one.upsertion.is_some()) && !users::exists(image, user) {
+        matching::check_user(user).map_err(|error| unacceptable(error.remedy()))?;
     }
     let mut changes = SortedMap::new();
     for Alteration { mechanism, upsertion } in alterations {

@@ -1,6 +1,7 @@
 //! CreateAcls (KIP-140, KIP-290): adds the valid ACLs of a request atomically. Adding one that
 //! exists succeeds.
 
+use ringlane_acl::matching::{self, NeverMatches};
 use ringlane_controller::{RecordChange, RecordKind, RecordValue};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::create_acls::{
@@ -62,7 +63,11 @@ fn parse(wire: &AclCreation<'_>) -> Result<Acl, Error> {
         permission: coded("permission type", wire.permission_type, Permission::from_code)?,
     };
     acl.validate().map_err(|error| (ErrorCode::INVALID_REQUEST, error.to_string()))?;
-    Ok(acl)
+    match matching::check_acl(&acl) {
+        // The tests of Kafka's own tool create ACLs for host names.
+        Ok(()) | Err(NeverMatches::HostName) => Ok(acl),
+        Err(error) => Err((ErrorCode::INVALID_REQUEST, error.to_string())),
+    }
 }
 
 fn record(acl: &Acl) -> RecordChange {

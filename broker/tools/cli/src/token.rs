@@ -115,6 +115,9 @@ fn user(principal: &str) -> &str {
 }
 
 async fn create(client: &Client, args: &Create) -> Result<(), Failure> {
+    let mut names = args.renewers.iter().chain(&args.owner);
+    let checked = names.try_for_each(|name| ringlane_acl::matching::check_user(user(name)));
+    checked.map_err(|error| Failure::Usage(error.to_string()))?;
     let renewers = args
         .renewers
         .iter()

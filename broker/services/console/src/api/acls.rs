@@ -1,6 +1,6 @@
 //! Lists, creates and deletes ACLs. The page names the protocol's codes.
 
-use ringlane_acl::AclFilter;
+use ringlane_acl::{AclFilter, matching};
 use ringlane_client::{AclBinding, Acls};
 use ringlane_wire::ErrorCode;
 
@@ -18,6 +18,10 @@ pub(super) async fn list(context: Context) -> Reply {
 
 pub(super) async fn create(context: Context) -> Reply {
     let acl: AclBinding = context.body()?;
+    // The broker accepts host names, and reports an invalid ACL itself.
+    if let Some(acl) = acl.clone().decode().filter(|acl| acl.validate().is_ok()) {
+        matching::check_acl(&acl).map_err(|error| ApiError::invalid(error.remedy()))?;
+    }
     Acls::new(&context.any_broker().await?).create(&[acl]).await?;
     Ok(Json::done())
 }

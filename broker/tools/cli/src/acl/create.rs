@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use clap::Args;
-use ringlane_acl::{Acl, Operation, PatternType, Permission, Resource, ResourceType};
+use ringlane_acl::{Acl, Operation, PatternType, Permission, Resource, ResourceType, matching};
 
 use super::arguments::{self, Resources};
 use super::{requests, show};
@@ -79,6 +79,7 @@ impl Create {
             }
         }
         acls.iter().try_for_each(Acl::validate).map_err(|error| error.to_string())?;
+        acls.iter().try_for_each(matching::check_acl).map_err(|error| error.to_string())?;
         if acls.is_empty() { Err("name a resource, such as --topic NAME".into()) } else { Ok(acls) }
     }
 

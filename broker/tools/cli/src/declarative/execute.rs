@@ -1,6 +1,7 @@
 //! Has the cluster validate a plan, and carries it out.
 
 use ringlane_acl::Acl;
+use ringlane_acl::matching::{self, NeverMatches};
 use ringlane_client::{Admin, Client, ConfigChange, ConfigResource, ScramUsers};
 
 use super::outages;
@@ -44,9 +45,17 @@ pub(super) async fn validate(
     Ok(warnings)
 }
 
-/// Checks a step for which Kafka's API has a dry run: those of topics and quotas.
+/// Checks a step. Kafka's API has a dry run only for those of topics and quotas.
 async fn validate_step(client: &Client, step: &Step) -> Result<Vec<String>, Failure> {
+    let refuse = |error: NeverMatches| {
+        let [_, kind, name, change] = &step.rows()[0];
+        Failure::from(format!("the {kind} of {name:?} ({change}): {error}"))
+    };
     match step {
+        Step::Grant(acl) => matching::check_acl(acl).map_err(refuse)?,
+        Step::SetPassword { user, login: None, .. } => {
+            matching::check_user(user).map_err(refuse)?
+        }
         Step::CreateTopic(topic) => validate::creation(client, topic).await?,
         Step::AlterTopic(change) => {
             validate_change(client, change).await?;

@@ -157,6 +157,15 @@ fn a_node_without_an_authorizer_starts_beside_acls_only_on_request() {
 }
 
 #[test]
+fn an_acl_that_cannot_match_is_refused() {
+    let mut brokers = secured(1);
+    let padded = AclCreation { principal: "User:alice ", ..acl(Deny, Read, TOPIC) };
+    for acl in [padded, acl(Deny, Read, "orders*")] {
+        assert_eq!(add(&mut brokers, vec![acl]), Some(ErrorCode::INVALID_REQUEST));
+    }
+}
+
+#[test]
 fn acls_wait_until_every_broker_has_an_authorizer() {
     let mut brokers = Brokers::serving(0);
     guarded::enable(&mut brokers);

@@ -34,7 +34,7 @@ jobs:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
-          # The stages upgrade and semver build earlier releases.
+          # The stage upgrade builds the last release.
           fetch-depth: 0
       - uses: actions/setup-go@v6
         with:

@@ -17,7 +17,6 @@ const POOL_BYTES_MAX: u64 = 256 << 20;
 #[derive(Args, Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", default)]
 #[command(next_help_heading = "Scenario (each is also a key of a scenario file)")]
-#[non_exhaustive]
 pub struct Extras {
     /// Replication factor of the topics [default: the target's default.replication.factor]
     #[arg(long, value_name = "COUNT")]
@@ -53,7 +52,6 @@ pub struct Extras {
 /// Which replicas of a Ringlane topic must have a record before `acks=all` is acknowledged.
 #[derive(ValueEnum, Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Commit {
     /// All in-sync replicas, as in Kafka
     Isr,

@@ -11,7 +11,6 @@ use crate::slack::slack_of;
 
 /// How an operator has taken a broker out of service. It outlasts restarts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum BrokerMode {
     /// It leads only where no other broker can.
     Maintenance = 1,

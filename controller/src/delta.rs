@@ -10,7 +10,6 @@ use crate::image::{ClusterImage, Partition, Topic};
 
 /// A topic that was created, changed or deleted.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct TopicDelta {
     /// Its id.
     pub id: TopicId,

@@ -23,7 +23,6 @@ macro_rules! extensions {
     ($($(#[$doc:meta])* $number:literal => $name:ident($payload:ty) since $level:ident;)*) => {
         /// A change of the cluster's state that only nodes of some [`MetadataLevel`] can read.
         #[derive(Clone, PartialEq, Eq, Debug)]
-        #[non_exhaustive]
         pub enum Extension {
             $($(#[$doc])* $name($payload),)*
         }

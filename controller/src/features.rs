@@ -98,7 +98,6 @@ impl NodeFeatures {
 
 /// What is known of one node's features.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Advertisement {
     /// The `node.id`.
     pub node: i32,
@@ -110,7 +109,6 @@ pub struct Advertisement {
 
 /// Why the metadata level is below [`MetadataLevel::LATEST`].
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum UpgradeBlocker {
     /// That node runs an older release.
     OlderRelease(i32),

@@ -20,7 +20,6 @@ type Entry = [u8; ID_BYTES + 1];
 
 /// What is wrong with a replica, the mildest first.
 #[derive(Archive, Serialize, Deserialize, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-#[non_exhaustive]
 pub enum ReplicaFault {
     /// Some records cannot be read.
     Damaged = 0,

@@ -14,7 +14,6 @@ const KIND: RecordKind = RecordKind::UNSYNCED_TOPICS;
 
 /// A durable topic whose logs on one broker may hold records that were acknowledged without a sync.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct UnsyncedTopic {
     /// The topic, which may have been deleted since.
     pub topic: TopicId,

@@ -160,7 +160,7 @@ fn measure(trial: &Trial) -> io::Result<Counts> {
 
 /// Returns a manager with the broker's defaults, except for the route.
 fn manager(reactor: &Reactor, trial: &Trial) -> LogManager {
-    let (mut once, mut io) = (WriteOnceConfig::default(), IoConfig::default());
+    let (mut once, mut io) = (WriteOnceConfig::default(), IoConfig::MINIMAL);
     once.writer = SegmentWriter::Adaptive;
     match trial.route {
         Route::Journal => once.pending_bytes_min = u64::MAX,
@@ -171,9 +171,8 @@ fn manager(reactor: &Reactor, trial: &Trial) -> LogManager {
     (trial.switch_off)(&mut once);
     let mut config = LogManagerConfig::default();
     config.journal.file_bytes = (config.journal.file_bytes >> trial.shards.ilog2()).max(8 << 20);
-    let manager =
-        LogManager::with_write_once(reactor, &trial.directory, Arc::default(), config, once);
-    manager.set_io_config(io);
+    let config = LogManagerConfig { write_once: once, io, ..config };
+let manager = LogManager::new(reactor, &trial.directory, Arc::default(), config, Default::default());
     manager
 }
 

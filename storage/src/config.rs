@@ -90,7 +90,7 @@ impl LogConfig {
     }
 }
 
-/// What the logs of a shard share.
+/// What the logs of a shard share in one directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogManagerConfig {
     /// The sizes of the journal.
@@ -109,6 +109,10 @@ pub struct LogManagerConfig {
     pub batch_cache_bytes_max: u64,
     /// How many logs keep the files of their active segment open, three descriptors each.
     pub open_logs_max: usize,
+    /// When and how appends bypass the journal.
+    pub write_once: WriteOnceConfig,
+    /// How the logs use their device.
+    pub io: IoConfig,
 }
 
 impl Default for LogManagerConfig {
@@ -121,6 +125,8 @@ impl Default for LogManagerConfig {
             write_buffers: WriteBufferConfig::default(),
             batch_cache_bytes_max: 8 << 20,
             open_logs_max: 1000,
+            write_once: WriteOnceConfig::default(),
+            io: IoConfig::default(),
         }
     }
 }
@@ -159,7 +165,6 @@ impl Default for WriteBufferConfig {
 
 /// How the batches of busy logs, and those that bypass the journal, reach their segment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum SegmentWriter {
     /// Through the page cache.
     #[default]
@@ -172,14 +177,10 @@ pub enum SegmentWriter {
 
 /// When and how durable logs bypass the journal (docs/internals/decisions.md, 10).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct WriteOnceConfig {
     /// A batch bypasses the journal if, with it, this many bytes of its log are not durable yet.
     /// `u64::MAX`: never.
     pub pending_bytes_min: u64,
-    /// Any value but `u64::MAX` acts like `follows_device`.
-    #[deprecated = "use `follows_device`"]
-    pub saturated_pending_bytes_min: u64,
     /// While the device lacks the bandwidth for the journal, smaller batches bypass it, too: see
     /// [`ringlane_reactor::Device::break_even_bytes`].
     pub follows_device: bool,
@@ -199,19 +200,10 @@ pub struct WriteOnceConfig {
     pub direct_write_bytes: usize,
 }
 
-#[allow(deprecated, reason = "keeps a released field")]
-impl WriteOnceConfig {
-    pub(crate) fn follows_queue(&self) -> bool {
-        self.follows_device || self.saturated_pending_bytes_min < u64::MAX
-    }
-}
-
-#[allow(deprecated, reason = "keeps a released field")]
 impl Default for WriteOnceConfig {
     fn default() -> Self {
         Self {
             pending_bytes_min: 256 << 10,
-            saturated_pending_bytes_min: u64::MAX,
             follows_device: false,
             busy_bytes_per_second: 256 << 10,
             shared_sync_logs_min: 8,
@@ -277,10 +269,8 @@ impl Default for CleanerConfig {
     }
 }
 
-/// How the logs of a shard use their device. The default switches all of it off. A broker starts
-/// from [`IoConfig::of_broker`].
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
+/// How the logs of a shard use their device.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct IoConfig {
     /// Small groups of the journal keep the device at most half busy.
     pub paces_commits: bool,
@@ -309,9 +299,26 @@ pub struct IoConfig {
 }
 
 impl IoConfig {
+    /// Everything is off. A test starts from this to see one mechanism alone.
+    pub const MINIMAL: Self = Self {
+        paces_commits: false,
+        avoids_blocking: false,
+        grows_journal: false,
+        keeps_journal_sparse: false,
+        defers_journal: false,
+        defers_space: false,
+        reserve_bytes: 0,
+        journal_files_max: 0,
+        direct_cache_bytes_max: 0,
+        checkpoint_base_bytes: 0,
+        erase_interval: None,
+    };
+}
+
+impl Default for IoConfig {
     /// Returns the values of a broker with default settings, for a shard's home directory. The
     /// broker derives `journal_files_max` from the size of the volume.
-    pub fn of_broker() -> Self {
+    fn default() -> Self {
         Self {
             paces_commits: true,
             avoids_blocking: true,

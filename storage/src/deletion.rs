@@ -13,7 +13,6 @@ const FILE_BYTES_MAX: u64 = 4096;
 
 /// Why a log was deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Deletion {
     /// Its replica has moved away, and the partition lives on elsewhere.
     Replica,

@@ -32,8 +32,6 @@ use files::JournalFiles;
 use format::Payload;
 use group::OpenGroup;
 
-#[allow(deprecated, reason = "keeps released names")]
-pub use crate::deprecated::{Client, Room, Seat};
 pub use config::{JournalConfig, JournalError, JournalStats};
 pub(crate) use format::remainder_payload;
 pub use format::{
@@ -172,7 +170,7 @@ impl Journal {
         journal_id: u64,
         next_sequence: u64,
     ) -> Result<Self, StorageError> {
-        let device = (Device::new(reactor, dir), IoConfig::default());
+        let device = (Device::new(reactor, dir), IoConfig::MINIMAL);
         Self::open_on(reactor, dir, (journal_id, shard), config, next_sequence, device).await
     }
 

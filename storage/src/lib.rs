@@ -13,7 +13,6 @@ mod compaction;
 mod config;
 mod counted;
 mod deletion;
-mod deprecated;
 mod error;
 pub mod inspect;
 pub mod journal;
@@ -38,8 +37,6 @@ pub use config::{
     WriteBufferConfig, WriteOnceConfig,
 };
 pub use deletion::Deletion;
-#[allow(deprecated, reason = "keeps released names")]
-pub use deprecated::{Acknowledgeable, HeldConfig, KeptLog, LOGS_PREFETCHED, keep, replay_kept};
 pub use error::{AppendError, ReadError, StorageError};
 pub use kafka_files::high_watermarks::{read_high_watermarks, write_high_watermarks};
 pub use kafka_files::meta_properties::MetaProperties;
@@ -60,7 +57,7 @@ pub use log::{
 pub use log_directory::{
     CONTROLLER_DATA_MARKER, ClaimedDirectory, Found, LogDirectory, PartitionDirectory,
 };
-pub use manager::LogManager;
+pub use manager::{LogManager, SharedResources};
 pub use manager::faults::LogFaults;
 pub use manager::file_clock::OpenLogs;
 pub use manager::reserve::{release_reserve_if_full, reserve_bytes};
@@ -72,7 +69,7 @@ pub use recovery::recovered::Recovered;
 pub use recovery::replay::{Replayed, replay, replay_salvaged};
 pub use recovery::salvage::{SalvagedLog, salvage};
 pub use saved_copies::{SavedCopy, TRUNCATED_DIRECTORY, TopicOfCopy, saved_copies};
-pub use scrub::{ScrubConfig, ScrubReport, Scrubber};
+pub use scrub::{ScrubReport, Scrubber};
 pub use segment::cold_pages::ColdPages;
 pub use types::{
     AbortedTransaction, Appended, DamagedRange, LogKey, OpenTransaction, TransactionVersion,

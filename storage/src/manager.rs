@@ -18,7 +18,7 @@ pub(crate) mod reserve;
 mod shared;
 mod upkeep;
 
-use std::cell::{Cell, OnceCell, RefCell};
+use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::rc::{Rc, Weak};
@@ -30,7 +30,7 @@ use ringlane_reactor::{Device, Notify, Permit, Queue, Reactor, Semaphore, Shared
 use crate::checkpoint::rounds::Rounds;
 use crate::checkpoint::shard_file::{CheckpointRecord, ShardCheckpoint};
 use crate::checkpoint::unwritable::{self, Unwritable, forget_unwritable, needs_whole_journal};
-use crate::config::{IoConfig, LogManagerConfig, WriteOnceConfig};
+use crate::config::{IoConfig, LogManagerConfig};
 use crate::error::StorageError;
 use crate::journal::{Extent, Journal, JournalStats, journal_directory};
 use crate::log::Log;
@@ -42,7 +42,7 @@ use crate::segment::cold_pages::ColdPages;
 use crate::types::LogKey;
 use departed::Departed;
 use faults::{Faults, LogFaults};
-use file_clock::FileClock;
+use file_clock::{FileClock, OpenLogs};
 use opening::DeferredJournal;
 use removals::Removals;
 use reserve::Allowance;
@@ -53,8 +53,26 @@ pub(crate) use shared::{AbandonedCopy, ManagerShared};
 /// How many logs are closed at a time. They share rounds of checkpoints.
 const CLOSED_AT_ONCE_MAX: usize = 1024;
 
-/// The capacity without [`LogManager::share_cold_pages`].
-const COLD_BYTES_DEFAULT: u64 = 256 << 20;
+/// What a log directory shares with the other directories of its shard, or with all shards.
+#[derive(Clone)]
+pub struct SharedResources {
+    /// Bounds the logs with open files. [`LogManagerConfig::open_logs_max`] then only bounds what
+    /// is open for a moment.
+    pub open_logs: Option<OpenLogs>,
+    /// What readers have read from the drive.
+    pub cold_pages: ColdPages,
+    /// So much of that stays in the page cache.
+    pub cold_page_bytes: u64,
+    /// The pool from which buffers and caches borrow what the load needs, and its capacity.
+    pub buffer_memory: Option<(SharedPool, u64)>,
+}
+
+impl Default for SharedResources {
+    fn default() -> Self {
+        let (cold_pages, cold_page_bytes) = (ColdPages::default(), 256 << 20);
+        Self { open_logs: None, cold_pages, cold_page_bytes, buffer_memory: None }
+    }
+}
 
 impl LogManager {
     /// Returns the logs of `reactor`'s shard in the log directory `directory`, where `recovered`
@@ -64,17 +82,7 @@ impl LogManager {
         directory: &Path,
         recovered: Arc<Recovered>,
         config: LogManagerConfig,
-    ) -> Self {
-        Self::with_write_once(reactor, directory, recovered, config, WriteOnceConfig::default())
-    }
-
-    /// Like [`LogManager::new`], with other settings for appends that bypass the journal.
-    pub fn with_write_once(
-        reactor: &Reactor,
-        directory: &Path,
-        recovered: Arc<Recovered>,
-        config: LogManagerConfig,
-        write_once: WriteOnceConfig,
+        shared: SharedResources,
     ) -> Self {
         let shard = reactor.shard().0;
         let found = recovered.journal(shard);
@@ -88,17 +96,17 @@ impl LogManager {
         let has_sync_entries = found.is_some_and(|journal| journal.has_sync_entries);
         let checkpoint =
             ShardCheckpoint { journal_id, first_group, extent, shards, has_sync_entries, records };
-        Self(Rc::new(ManagerShared {
+        let open_logs = shared.open_logs.unwrap_or_else(|| OpenLogs::new(config.open_logs_max));
+        let manager = Self(Rc::new(ManagerShared {
             reactor: reactor.clone(),
             disk: reactor.disk(),
             device: Device::new(reactor, directory),
-            io: Cell::default(),
             allowance: Allowance::default(),
             interrupted: Notify::new(),
-            file_clock: FileClock::new(config.open_logs_max),
+            file_clock: FileClock::new(config.open_logs_max, open_logs),
             spans_out: SpansOut::new(config.open_logs_max),
-            cold_pages: RefCell::new((ColdPages::default(), COLD_BYTES_DEFAULT)),
-            writer: Writer::new(reactor, &config, write_once),
+            cold_pages: (shared.cold_pages, shared.cold_page_bytes),
+            writer: Writer::new(reactor, &config),
             batch_caches: CacheBudget::new(config.batch_cache_bytes_max),
             directory: directory.to_path_buf(),
             directory_id: OnceCell::new(),
@@ -119,7 +127,11 @@ impl LogManager {
             faults: Faults::default(),
             failed: RefCell::default(),
             has_failed: Notify::new(),
-        }))
+        }));
+        if let Some((pool, capacity)) = shared.buffer_memory {
+            manager.0.writer.memory().borrow_from(pool, capacity, manager.buffer_bytes_max());
+        }
+        manager
     }
 
     /// Recycles the shard's journal, and lets durable appends begin.
@@ -131,11 +143,6 @@ impl LogManager {
         opening::open_journal(self).await?;
         upkeep::start(self);
         Ok(())
-    }
-
-    /// Sets how the logs use their device. Call it before [`LogManager::open_journal`].
-    pub fn set_io_config(&self, io: IoConfig) {
-        self.0.io.set(io);
     }
 
     /// Returns the most memory that the write buffers, the caches and the direct writer take.
@@ -150,12 +157,6 @@ impl LogManager {
         memory
     }
 
-    /// Makes the buffers and caches borrow their memory from a `pool` of `capacity` bytes, as far
-    /// as the load needs it.
-    pub fn borrow_memory_from(&self, pool: SharedPool, capacity: u64) {
-        self.0.writer.memory().borrow_from(pool, capacity, self.buffer_bytes_max());
-    }
-
     /// Lowers the limits of the buffers and caches by `percent`, until the next call. The caches
     /// shrink at once.
     pub fn withhold_memory(&self, percent: u8) {
@@ -163,14 +164,8 @@ impl LogManager {
         self.0.batch_caches.fit_into(self.0.writer.memory());
     }
 
-    /// Lets what readers have read from the drive stay in the page cache, until later reads of all
-    /// who share `pages` exceed `capacity` bytes. Call it before the first read.
-    pub fn share_cold_pages(&self, pages: ColdPages, capacity: u64) {
-        self.0.cold_pages.replace((pages, capacity));
-    }
-
     pub(crate) fn io(&self) -> IoConfig {
-        self.0.io.get()
+        self.0.config.io
     }
 
     /// Returns this shard's handle of the directory's device.
@@ -443,15 +438,6 @@ impl LogManager {
     /// Returns how many of `wanted` logs may be worked on at a time, where that opens their files.
     pub fn at_a_time(&self, wanted: usize) -> usize {
         wanted.min(self.0.file_clock.max())
-    }
-
-    /// Bounds the logs with open files together with the other directories that share `open`.
-    /// [`LogManagerConfig::open_logs_max`] then only bounds what is open for a moment.
-    ///
-    /// # Panics
-    /// If a log has opened files already.
-    pub fn share_open_logs(&self, open: &file_clock::OpenLogs) {
-        self.0.file_clock.share(open.clone());
     }
 
     /// Returns how many logs have open files, including those of directories that share the bound.

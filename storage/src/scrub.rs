@@ -2,8 +2,6 @@
 //! elsewhere. Each shard has one. It reads complete and synced segments, at a rate that the
 //! scrubbers of a device share.
 
-use std::time::Duration;
-
 use ringlane_batch::Offset;
 use ringlane_reactor::Reactor;
 
@@ -11,16 +9,6 @@ use crate::error::ReadError;
 use crate::log::Log;
 use crate::log::aborted_check::scrub_index;
 use crate::log::read::damage::{complete_segments, scrub_segment};
-
-/// The bounds of a shard's scrubber.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ScrubConfig {
-    /// The most bytes that all scrubbers together read from one device in a second; at least 1.
-    pub bytes_per_second: u64,
-    /// The time from the start of one pass over all logs to that of the next. A pass that takes
-    /// longer is followed at once.
-    pub interval: Duration,
-}
 
 /// What a pass over the logs came to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -34,7 +22,8 @@ pub struct ScrubReport {
 /// A shard's scrubber.
 pub struct Scrubber {
     reactor: Reactor,
-    config: ScrubConfig,
+    /// The most that all scrubbers together read from one device.
+    bytes_per_second: u64,
 }
 
 impl Scrubber {
@@ -42,24 +31,9 @@ impl Scrubber {
     ///
     /// # Panics
     /// When the rate is 0: then there should be no scrubber.
-    pub fn new(reactor: &Reactor, config: ScrubConfig) -> Self {
-        assert!(config.bytes_per_second > 0, "a scrubber that may not read is not made");
-        Self { reactor: reactor.clone(), config }
-    }
-
-    /// Passes over the logs that `logs` returns, for ever. Calls `passed` after each log.
-    #[deprecated = "it forgets its position at a restart: use `scrub_from`"]
-    pub async fn run(&self, logs: impl Fn() -> Vec<Log>, passed: impl Fn(ScrubReport)) {
-        loop {
-            let began = self.reactor.now();
-            for log in logs() {
-                passed(self.scrub(&log).await);
-            }
-            self.reactor.sleep_until(began + self.config.interval).await;
-            // A pass that took longer than the interval, over logs that were all in memory, must
-            // not starve others.
-            self.reactor.yield_now().await;
-        }
+    pub fn new(reactor: &Reactor, bytes_per_second: u64) -> Self {
+        assert!(bytes_per_second > 0, "a scrubber that may not read is not made");
+        Self { reactor: reactor.clone(), bytes_per_second }
     }
 
     /// Reads every complete segment of `log` below its recovery point. The log remembers the
@@ -107,6 +81,6 @@ impl Scrubber {
 
     /// Waits until `bytes` more may have been read.
     async fn pay(&self, log: &Log, bytes: u64) {
-        log.0.manager().device().admit_scrub(bytes, self.config.bytes_per_second).await;
+        log.0.manager().device().admit_scrub(bytes, self.bytes_per_second).await;
     }
 }

@@ -76,7 +76,6 @@ pub struct Job {
 
 /// The optional parts of a [`Job`].
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Options {
     /// Further settings of the scenario.
     pub extras: Extras,

@@ -28,11 +28,7 @@ pub(crate) fn report_pictures(report: &Report) -> Vec<Named> {
     };
     let headline = headline::figures(&report.defaults).into_iter().filter_map(draw_headline);
     let picture = headline::picture(report).and_then(|figure| standalone(&figure));
-    // Earlier releases had only the second name.
-    let is_of_defaults = report.defaults.levels.len() > 1;
-    let names =
-        ["latency.svg"].into_iter().chain(is_of_defaults.then_some("defaults-latency-by-rate.svg"));
-    let pictures = names.filter_map(|name| Some((name.into(), picture.clone()?.into_bytes())));
+    let pictures = picture.map(|svg| ("latency.svg".into(), svg.into_bytes()));
     levels.filter_map(draw).chain(headline).chain(pictures).collect()
 }
 

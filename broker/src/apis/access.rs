@@ -3,7 +3,7 @@
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use ringlane_reactor::{Meter, Priority, Reactor, Task};
+use ringlane_reactor::{Meter, Queue, Reactor, Task};
 use ringlane_wire::ErrorCode;
 use serde_json::Value;
 
@@ -135,8 +135,8 @@ struct Detaching<T: 'static>(Option<Task<T>>);
 
 impl<T> Detaching<T> {
     fn spawn(reactor: &Reactor, work: impl Future<Output = T> + 'static) -> Self {
-        Self(Some(reactor.spawn_with(
-            Priority::current().inherited(),
+        Self(Some(reactor.spawn(
+            Queue::current().inherited(),
             Meter::follow(Meter::current(), Box::pin(work)),
         )))
     }

@@ -11,7 +11,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_batch::TopicId;
-use ringlane_reactor::{Either, Meter, Part, Permit, Priority, Queue, Semaphore, race};
+use ringlane_reactor::{Either, Meter, Part, Permit, Queue, Semaphore, race};
 use ringlane_wire::ApiKey;
 use ringlane_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 use ringlane_wire::messages::offset_fetch::OffsetFetchRequest;
@@ -65,7 +65,7 @@ pub(super) fn may_follow(request: &Request) -> bool {
         | ApiKey::StreamsGroupDescribe => true,
         _ => false,
     };
-    is_large && !Priority::current().serves_nodes() && !request.peer.is_own_broker
+    is_large && !Queue::current().serves_nodes() && !request.peer.is_own_broker
 }
 
 fn asks_for_many_partitions(request: &Request) -> bool {

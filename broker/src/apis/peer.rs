@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 
 use ringlane_batch::TopicId;
-use ringlane_reactor::{Instant, Meter, Notify, OneshotSender, Priority, ShardId, Task};
+use ringlane_reactor::{Instant, Meter, Notify, OneshotSender, Queue, ShardId, Task};
 use ringlane_sorted::SortedSet;
 
 use super::affinity::Affinity;
@@ -37,7 +37,7 @@ pub(crate) struct Peer {
     /// Set while it has that quota. It has the time that is not charged yet.
     pub(super) meter: RefCell<Option<Meter>>,
     /// Of the task that completes its requests and sends the responses.
-    pub(crate) priority: Cell<Priority>,
+    pub(crate) priority: Cell<Queue>,
     /// Its last lookup of leaders or coordinators was served while this broker was isolated.
     pub(super) has_stale_metadata: Cell<bool>,
     /// Whether its listener is restricted; decided at the first request.
@@ -196,7 +196,7 @@ impl Peer {
             early_commit: Cell::default(),
             over_quota_until: Cell::default(),
             meter: RefCell::default(),
-            priority: Cell::new(Priority::CLIENT),
+            priority: Cell::new(Queue::Client),
             has_only_controller_apis: OnceCell::new(),
             software: RefCell::default(),
             share_sessions: OnceCell::new(),
@@ -226,7 +226,7 @@ impl Peer {
     pub(super) fn note_fetch(&self, file_bytes: usize, has_left_records: bool) {
         if !self.priority.get().serves_nodes() {
             let is_bulk = has_left_records || file_bytes >= BULK_BYTES;
-            self.priority.set(if is_bulk { Priority::Bulk } else { Priority::CLIENT });
+            self.priority.set(if is_bulk { Queue::Bulk } else { Queue::Client });
         }
     }
 

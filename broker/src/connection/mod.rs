@@ -30,7 +30,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use ringlane_isr::{Sent, Window, WindowLimits};
 use ringlane_reactor::{
-    Either, Instant, Notify, Part, Priority, Queue, ShardId, Stream as Socket, Task, race,
+    Either, Instant, Notify, Part, Queue, ShardId, Stream as Socket, Task, race,
 };
 use ringlane_transport::Stream;
 use ringlane_wire::frame::FrameAssembler;
@@ -129,7 +129,7 @@ impl Connection {
         // The writer would only poll the request, so it stays asleep until that has its result.
         // A bulk read must wait for the writer's turn, though.
         if let Some(writer) = self.idle_writer.take()
-            && (self.peer.priority.get() == Priority::Bulk
+            && (self.peer.priority.get() == Queue::Bulk
                 || started.poll(&mut Context::from_waker(&writer)).is_ready())
         {
             writer.wake();
@@ -329,11 +329,11 @@ async fn serve(
 async fn exchange(connection: &Rc<Connection>, inbound: Inbound) -> End {
     let reactor = &connection.shard.reactor;
     // Dropped with this function, and with it whatever the client still waits for.
-    let (own, priority) = (connection.clone(), Priority::current());
+    let (own, priority) = (connection.clone(), Queue::current());
     let writer =
         async move { priority::respond(&own.peer, responses::write_responses(own.clone())).await };
     connection.peer.priority.set(priority);
-    let mut writer = reactor.spawn_with(priority, writer);
+    let mut writer = reactor.spawn(priority, writer);
     let interrupted = async {
         match race(told_to_close(connection), &mut writer).await {
             Either::First(end) => end,

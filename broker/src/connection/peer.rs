@@ -3,7 +3,7 @@
 use std::io::ErrorKind;
 use std::rc::Rc;
 
-use ringlane_reactor::{Priority, Queue, race};
+use ringlane_reactor::{Queue, race};
 use tracing::{debug, info, warn};
 
 use super::authentication::{Authentication, OUTDATED};
@@ -31,7 +31,7 @@ pub(super) async fn serve(
     if let Err(reason) = authorize_node(&shard, &session).await {
         return warn!(peer = %session.address.ip(), "handshake failed: {reason}");
     }
-    Priority::from(Queue::Controller).adopt();
+    Queue::Controller.adopt();
     let login_revoked = async {
         let Some(proof) = proof else { return std::future::pending().await };
         let reason = if let Some(mut sasl) = sasl
@@ -63,7 +63,7 @@ async fn dispatch(
         Ok(Purpose::Callback(lane)) => call_back(shard, lane, link).await,
         Ok(Purpose::Controller(_)) => serve_controller(shard, link).await,
         Ok(Purpose::Replication(core)) => {
-            Priority::from(Queue::Replication).adopt();
+            Queue::Replication.adopt();
             replication::serve(shard, core, link).await;
         }
         Ok(Purpose::Probe) => while link.next().await.is_ok() {},

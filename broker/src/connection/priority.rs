@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 use std::pin::pin;
 use std::time::Duration;
 
-use ringlane_reactor::{Priority, Queue};
+use ringlane_reactor::{Queue};
 use ringlane_wire::ApiKey;
 
 use super::{Connection, node_addresses, order};
@@ -32,7 +32,7 @@ pub(crate) fn of_listener(shard: &Shard, listener: &str) -> Queue {
 /// Returns the queue of a connection that the running task has just accepted.
 pub(super) fn of_new(shard: &Shard, listener: &str, local: SocketAddr, peer: SocketAddr) -> Queue {
     let address = peer.ip().to_canonical();
-    let may_be_node = Priority::current().serves_nodes()
+    let may_be_node = Queue::current().serves_nodes()
         && (address.is_loopback()
             || address == local.ip().to_canonical()
             || shard.config.is_reserved_for_nodes(listener)
@@ -44,10 +44,10 @@ pub(super) fn of_new(shard: &Shard, listener: &str, local: SocketAddr, peer: Soc
 /// reader has to [`step_back`] first.
 pub(super) fn follow(connection: &Connection, frame: &[u8]) -> bool {
     let is_node = (order::is_from_node(frame) || is_preamble(frame)) && may_act_as_node(connection);
-    let priority = if is_node { NODE.into() } else { Priority::CLIENT };
-    let is_demoted = !is_node && Priority::current().serves_nodes();
+    let priority = if is_node { NODE } else { Queue::Client };
+    let is_demoted = !is_node && Queue::current().serves_nodes();
     priority.adopt();
-    if connection.peer.priority.get() != Priority::Bulk {
+    if connection.peer.priority.get() != Queue::Bulk {
         connection.peer.priority.set(priority);
     }
     is_demoted
@@ -62,7 +62,7 @@ pub(super) async fn step_back(shard: &Shard) {
 /// Takes the writer out of the bulk queue, unless the request that begins is another fetch.
 pub(super) fn begin(connection: &Connection, frame: &[u8]) {
     if !frame.starts_with(&ApiKey::Fetch.code().to_be_bytes()) {
-        connection.peer.priority.set(Priority::current());
+        connection.peer.priority.set(Queue::current());
     }
 }
 
@@ -75,7 +75,7 @@ pub(crate) async fn let_clients_run(shard: &Shard, patience: Duration) {
 
 fn may_act_as_node(connection: &Connection) -> bool {
     if connection.login_limits().is_some() {
-        return Priority::current().serves_nodes();
+        return Queue::current().serves_nodes();
     }
     let (authorizer, session) = (&connection.shard.authorizer, connection.peer.session());
     !authorizer.is_enabled()

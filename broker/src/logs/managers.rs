@@ -6,7 +6,7 @@ use std::rc::Rc;
 use ringlane_reactor::Queue;
 use ringlane_sorted::SortedMap;
 use ringlane_storage::journal::JournalConfig;
-use ringlane_storage::{IoConfig, LogManager, LogManagerConfig, OpenLogs, WriteOnceConfig};
+use ringlane_storage::{IoConfig, LogManager, LogManagerConfig, OpenLogs, SharedResources, WriteOnceConfig};
 
 use super::journal_size;
 use super::offline::watch;
@@ -23,11 +23,19 @@ pub(super) fn create(
     let config = manager_config(shard, open.len());
     // Most of a shard's logs are in its home directory, so equal parts would go unused.
     let open_logs = OpenLogs::new(shard.descriptors.logs_of_each(shard.reactor.shard_count(), 1));
+    let buffer_bytes = u64::try_from(shard.config.log_buffer_bytes).ok();
+    let shared = SharedResources {
+        open_logs: Some(open_logs),
+        cold_pages: shard.logs.cold_pages.clone(),
+        cold_page_bytes: shard.config.fetch_page_cache_bytes.unsigned_abs(),
+        buffer_memory: buffer_bytes.map(|bytes| (shard.logs.buffer_memory.clone(), bytes)),
+    };
     let files_max =
         shard.descriptors.journal_files_of_each(shard.reactor.shard_count(), open.len());
     let logs = open.iter().map(|(open, write_once)| {
         let (recovered, mut config) = (open.recovered.clone(), config.clone());
-        let mut io = io_config(&shard.config, shard.reactor.shard().0.into(), open.index);
+        config.write_once = *write_once;
+        config.io = io_config(&shard.config, shard.reactor.shard().0.into(), open.index);
         if shard.config.journal_auto_size
             && let Ok(space) = shard.reactor.disk().space(&open.path)
         {
@@ -35,19 +43,11 @@ pub(super) fn create(
             config.journal =
                 journal_size::fit(config.journal, space.total_bytes, shards, largest_batch);
             let bytes_max = shard.config.journal_max_bytes.unsigned_abs();
-            io.journal_files_max =
+            config.io.journal_files_max =
                 journal_size::files_max(config.journal, bytes_max, space.total_bytes, shards)
                     .min(files_max);
         }
-        let logs =
-            LogManager::with_write_once(&shard.reactor, &open.path, recovered, config, *write_once);
-        logs.share_open_logs(&open_logs);
-        logs.set_io_config(io);
-        let cold_bytes = shard.config.fetch_page_cache_bytes.unsigned_abs();
-        logs.share_cold_pages(shard.logs.cold_pages.clone(), cold_bytes);
-        if let Ok(capacity) = u64::try_from(shard.config.log_buffer_bytes) {
-            logs.borrow_memory_from(shard.logs.buffer_memory.clone(), capacity);
-        }
+        let logs = LogManager::new(&shard.reactor, &open.path, recovered, config, shared.clone());
         if shard.reactor.shard().0 == 0
             && let Some(bytes_per_second) = measured_bandwidth(&open.path)
         {
@@ -67,24 +67,25 @@ fn measured_bandwidth(directory: &Path) -> Option<u64> {
     ringlane_tuning::disk::parse_bandwidth(&text.ok()?)
 }
 
-/// The crash tests of storage run with [`IoConfig::of_broker`], so only a setting may change it.
+/// The crash tests of storage run with [`IoConfig::default`], so only a setting may change it.
 fn io_config(config: &BrokerConfig, shard: usize, directory: usize) -> IoConfig {
-    let mut io = IoConfig::of_broker();
-    io.paces_commits = config.journal_pacing;
-    io.grows_journal = config.journal_auto_size;
-    io.keeps_journal_sparse = !config.journal_preallocate;
-    io.defers_space = config.journal_auto_size && config.journal_preallocate;
     // Shard 0 keeps the reserve of every directory, and probes it.
     let is_home = shard % config.log_directories().len() == directory;
-    io.defers_journal = config.journal_auto_size && shard > 0 && !is_home;
-    io.direct_cache_bytes_max = match config.log_buffer_bytes {
-        ..0 => config.segment_direct_max_bytes.unsigned_abs(),
-        _ => 0,
-    };
-    io.checkpoint_base_bytes = config.checkpoint_base_bytes.unsigned_abs().into();
-    io.erase_interval = Some(super::erasure::interval(config));
-    io.reserve_bytes = config.disk_reserve_bytes.unsigned_abs();
-    io
+    IoConfig {
+        paces_commits: config.journal_pacing,
+        grows_journal: config.journal_auto_size,
+        keeps_journal_sparse: !config.journal_preallocate,
+        defers_space: config.journal_auto_size && config.journal_preallocate,
+        defers_journal: config.journal_auto_size && shard > 0 && !is_home,
+        direct_cache_bytes_max: match config.log_buffer_bytes {
+            ..0 => config.segment_direct_max_bytes.unsigned_abs(),
+            _ => 0,
+        },
+        checkpoint_base_bytes: config.checkpoint_base_bytes.unsigned_abs().into(),
+        erase_interval: Some(super::erasure::interval(config)),
+        reserve_bytes: config.disk_reserve_bytes.unsigned_abs(),
+        ..IoConfig::default()
+    }
 }
 
 fn manager_config(shard: &Shard, directories: usize) -> LogManagerConfig {
@@ -104,5 +105,5 @@ fn manager_config(shard: &Shard, directories: usize) -> LogManagerConfig {
 
 #[test]
 fn the_default_settings_give_the_values_that_storage_crashes_with() {
-    assert_eq!(io_config(&BrokerConfig::defaults(), 0, 0), IoConfig::of_broker());
+    assert_eq!(io_config(&BrokerConfig::defaults(), 0, 0), IoConfig::default());
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use ringlane_batch::{Offset, PartitionIndex, TopicId};
 use ringlane_reactor::{Device, race};
 use ringlane_storage::journal::journal_directory;
-use ringlane_storage::{ScrubConfig, ScrubReport, Scrubber};
+use ringlane_storage::{ScrubReport, Scrubber};
 use tracing::debug;
 
 use crate::partition::PartitionKey;
@@ -75,7 +75,7 @@ pub(crate) async fn run(shard: Rc<Shard>) {
         return;
     };
     let interval = Duration::from_millis(shard.config.scrub_interval_ms.max(0) as u64);
-    let scrubber = Scrubber::new(&shard.reactor, ScrubConfig { bytes_per_second, interval });
+    let scrubber = Scrubber::new(&shard.reactor, bytes_per_second);
     let passes = async {
         let mut progress = Progress::load(&shard).await.unwrap_or_default();
         shard.logs.scrub_ended_ms.set(Some(progress.ended_ms));

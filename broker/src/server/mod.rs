@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use ringlane_controller::Endpoint;
-use ringlane_reactor::{Either, Priority, Queue, Reactor, race};
+use ringlane_reactor::{Either, Queue, Reactor, race};
 use ringlane_transport::Dialer;
 use tracing::info;
 
@@ -26,7 +26,6 @@ use crate::start_error::failed;
 
 mod audit_log;
 mod closing;
-mod deprecated;
 mod group_metrics;
 mod latency_metrics;
 mod limit_usage;
@@ -54,8 +53,6 @@ mod transaction_metrics;
 mod transport;
 
 pub use crate::start_error::StartError;
-#[allow(deprecated, reason = "keeps released names")]
-pub use deprecated::Addresses;
 
 pub use listeners::ListenerAddresses;
 pub use preflight::{Prospect, check_startup};
@@ -150,7 +147,7 @@ impl Broker {
         shard.logs.numa_nodes.replace(self.numa_nodes.clone());
         let _jobs = shard::run_jobs(&shard, &self.meshes);
         // A shutdown must hand its partitions over, however busy the clients keep this shard.
-        Priority::from(Queue::Controller).adopt();
+        Queue::Controller.adopt();
         if reactor.shard() != CONTROLLER_SHARD {
             shard.lifecycle.ending.notified().await;
             tasks::stop(&shard, Stop::AtExit);

@@ -17,7 +17,6 @@ use crate::start_error::{StartError, failed};
 
 /// What a node would do after a startup.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum Prospect {
     /// Its settings name no other controller.
     RunsAlone,

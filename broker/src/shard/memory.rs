@@ -723,7 +723,7 @@ mod tests {
                     let (own, account) = (reactor.clone(), ledger.open(reactor.now(), None));
                     let pause = Duration::from_millis(100);
                     let send = async move { receive(&own, account, 2_000_000, pause).await };
-                    reactor.spawn_with(ringlane_reactor::Priority::current(), send)
+                    reactor.spawn(ringlane_reactor::Queue::current(), send)
                 }));
                 for _ in 0..100 {
                     reactor.sleep(Duration::from_secs(1)).await;

@@ -15,7 +15,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
 use ringlane_reactor::{
-    Mailbox, Mesh, Meter, Notify, Priority, Queue, Sender, ShardId, Task, race,
+    Mailbox, Mesh, Meter, Notify, Queue, Sender, ShardId, Task, race,
 };
 
 use super::Shard;
@@ -36,7 +36,7 @@ fn boxed<F: Future + 'static>(
 struct Origin {
     shard: ShardId,
     ticket: Ticket,
-    priority: Priority,
+    priority: Queue,
 }
 
 /// The mailboxes of a broker's shards: those for clients' work, and those for nodes'.
@@ -61,7 +61,7 @@ enum Content {
 
 trait Job: Send {
     /// Returns its priority, and takes the meter that its time counts on.
-    fn terms(&mut self) -> (Priority, Option<Meter>);
+    fn terms(&mut self) -> (Queue, Option<Meter>);
 
     /// Begins the job. Returns the future that completes it and sends it back, if it needs one.
     fn begin(self: Box<Self>, shard: &Rc<Shard>) -> Option<LocalFuture<()>>;
@@ -81,7 +81,7 @@ where
     F: Future<Output = T> + 'static,
     T: Send + 'static,
 {
-    fn terms(&mut self) -> (Priority, Option<Meter>) {
+    fn terms(&mut self) -> (Queue, Option<Meter>) {
         (self.origin.priority, self.meter.take())
     }
 
@@ -114,7 +114,7 @@ impl<T> Forwarded<T> {
 }
 
 impl<T: Send + 'static> Job for Call<Receive<T>, T> {
-    fn terms(&mut self) -> (Priority, Option<Meter>) {
+    fn terms(&mut self) -> (Queue, Option<Meter>) {
         (self.origin.priority, self.meter.take())
     }
 
@@ -155,7 +155,7 @@ impl Router {
         Self { own, routes: meshes.0.each_ref().map(route), replies: Rc::default() }
     }
 
-    fn route(&self, priority: Priority) -> &Route {
+    fn route(&self, priority: Queue) -> &Route {
         &self.routes[usize::from(priority.serves_nodes())]
     }
 
@@ -227,13 +227,13 @@ impl Router {
 
     fn open<J, T>(&self, job: J) -> (Box<Call<J, T>>, Reply<T>) {
         let (ticket, reply) = self.replies.open();
-        let origin = Origin { shard: self.own, ticket, priority: Priority::current().inherited() };
+        let origin = Origin { shard: self.own, ticket, priority: Queue::current().inherited() };
         (Box::new(Call { origin, meter: Meter::current(), job: Some(job), result: None }), reply)
     }
 
     async fn send_job(&self, shard: &Shard, to: ShardId, job: Content) {
         shard.metrics.cross_shard_jobs.increment();
-        self.route(Priority::current()).senders[usize::from(to.0)].send(Message(job)).await;
+        self.route(Queue::current()).senders[usize::from(to.0)].send(Message(job)).await;
     }
 
     fn send_back(&self, origin: Origin, finished: Box<dyn Finished>) {
@@ -339,14 +339,14 @@ pub(crate) fn detach<T: Send + 'static>(
         drop(kept);
         replies.complete(ticket, call);
     };
-    shard.reactor.spawn_with(priority, work).detach();
+    shard.reactor.spawn(priority, work).detach();
     reply
 }
 
 /// Starts the tasks that run what other shards submit, and deliver their replies.
 pub(crate) fn run_jobs(shard: &Rc<Shard>, meshes: &Meshes) -> [Task<()>; 2] {
     [Queue::Client, Queue::Controller].map(|queue| {
-        let priority = Priority::from(queue);
+        let priority = queue;
         let mesh = &meshes.0[usize::from(priority.serves_nodes())];
         let (own, mailbox) = (shard.clone(), mesh.mailbox(shard.reactor.shard()));
         let run = async move {
@@ -388,16 +388,16 @@ async fn next(mailbox: &Mailbox<Message>, backlog: &mut VecDeque<Content>) -> Co
 fn begin(shard: &Rc<Shard>, mut job: Box<dyn Job>) {
     let (priority, meter) = job.terms();
     // The jobs behind it would wait for its reads. No later job depends on their order.
-    if priority == Priority::Bulk {
+    if priority == Queue::Bulk {
         let own = shard.clone();
         let read = async move {
             if let Some(rest) = job.begin(&own) {
                 rest.await;
             }
         };
-        return shard.reactor.spawn_with(priority, Meter::follow(meter, Box::pin(read))).detach();
+        return shard.reactor.spawn(priority, Meter::follow(meter, Box::pin(read))).detach();
     }
-    let (own, running) = (Priority::current(), meter.as_ref().map(Meter::start));
+    let (own, running) = (Queue::current(), meter.as_ref().map(Meter::start));
     priority.adopt();
     let mut rest = job.begin(shard);
     // The task polls it again, with a real waker.
@@ -405,7 +405,7 @@ fn begin(shard: &Rc<Shard>, mut job: Box<dyn Job>) {
     own.adopt();
     drop(running);
     if let Some(rest) = rest {
-        shard.reactor.spawn_with(priority, Meter::follow(meter, rest)).detach();
+        shard.reactor.spawn(priority, Meter::follow(meter, rest)).detach();
     }
 }
 

@@ -19,7 +19,6 @@ const UNHEARD_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The quorum with the progress of each member (KIP-836).
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct QuorumDescription {
     /// The members and their log ends.
     pub state: QuorumState,
@@ -33,7 +32,6 @@ pub struct QuorumDescription {
 
 /// When the active controller last heard from a member. `None`: not since its startup.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-#[non_exhaustive]
 pub struct MemberContact {
     /// The time since its last response.
     pub since_response: Option<Duration>,

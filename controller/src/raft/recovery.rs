@@ -34,7 +34,6 @@ const FILE_BYTES_MAX: u64 = 1 << 30;
 
 /// What a recovery would start from. Making the plan changes nothing.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct RecoveryPlan {
     /// The node that becomes the only voter.
     pub survivor: Member,
@@ -58,7 +57,6 @@ pub struct RecoveryPlan {
 
 /// Another member of the quorum that is to be replaced.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct FormerMember {
     /// Its `node.id` and address.
     pub member: Member,

@@ -32,7 +32,6 @@ pub struct Acl {
 
 /// Why an ACL cannot be created. The administrator who asked is at fault.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum InvalidAcl {
     /// The named part is empty.
     #[error("the {0} of an ACL must not be empty")]
@@ -170,7 +169,6 @@ impl fmt::Display for Acl {
 
 /// How a filter compares resource names.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-#[non_exhaustive]
 pub enum PatternFilter {
     /// ACLs with that name, of either pattern type.
     #[default]

@@ -21,11 +21,6 @@ impl Network {
         self.0.contains(&address.to_canonical())
     }
 
-    /// Returns whether it has every IPv4 address, or every IPv6 address.
-    pub fn is_everything(&self) -> bool {
-        self.0.prefix_len() == 0
-    }
-
     /// Returns whether `networks` together have more than half of all IPv4 addresses, or of IPv6's
     /// global unicast addresses (`2000::/3`).
     pub fn cover_most_addresses(networks: &[Self]) -> bool {

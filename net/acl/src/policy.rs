@@ -16,7 +16,6 @@ pub struct Policy {
 
 /// The rule that decided an access.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum Decision<'a> {
     /// Allowed by `super.users`.
     SuperUser,

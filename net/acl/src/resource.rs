@@ -7,7 +7,6 @@ macro_rules! coded {
     ($(#[$doc:meta])* $type:ident { $($name:ident = $code:literal,)+ }) => {
         $(#[$doc])*
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-        #[non_exhaustive]
         pub enum $type {
             $(#[doc = concat!("Code ", stringify!($code), ".")] $name = $code,)+
         }

@@ -17,7 +17,6 @@ pub const THROTTLE_SETTING: &str = "ringlane.balance.throttled.rate";
 /// What an operator asks of the balancer. Repeating a change does no harm.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Change {
     /// Evens out replicas, leaders and cores.
     Rebalance,
@@ -71,7 +70,6 @@ impl Call for SetCore {
 
 /// Asks for the [`Status`].
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Describe {}
 
 impl Call for Describe {
@@ -82,7 +80,6 @@ impl Call for Describe {
 /// What the balancer is doing.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Status {
     /// The metadata version of the broker that responded.
     pub version: u64,
@@ -117,7 +114,6 @@ pub struct Status {
 /// A broker and its share of the cluster.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct BrokerStatus {
     /// Its `node.id`.
     pub id: NodeId,
@@ -142,7 +138,6 @@ pub struct BrokerStatus {
 /// Whether a broker is in service.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum BrokerState {
     /// It takes replicas and leads.
     #[default]
@@ -160,7 +155,6 @@ pub enum BrokerState {
 /// Why a partition moves, the most urgent first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Reason {
     /// A broker has been down for too long.
     DeadBroker,
@@ -194,7 +188,6 @@ impl fmt::Display for Reason {
 /// A change of a partition's brokers.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Move {
     /// The topic.
     pub topic: String,
@@ -217,7 +210,6 @@ pub struct Move {
 /// A replica that copies its leader's log, and is not in sync yet.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct CatchUp {
     /// The topic.
     pub topic: String,
@@ -282,7 +274,6 @@ pub struct Blocked {
 /// What a broker carries.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Load {
     /// How many replicas it has.
     pub replicas: u64,
@@ -308,7 +299,6 @@ pub struct BrokerPlan {
 /// What a change would do.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Plan {
     /// The registered brokers.
     pub brokers: Vec<BrokerPlan>,

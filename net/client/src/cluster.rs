@@ -106,7 +106,6 @@ struct TakeSample {}
 
 /// The binary that a Ringlane broker runs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Build {
     /// Its release.
     pub version: String,

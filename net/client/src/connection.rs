@@ -22,7 +22,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ringlane_reactor::{Instant, Notify, OneshotSender, Priority, Reactor, Task, oneshot};
+use ringlane_reactor::{Instant, Notify, OneshotSender, Queue, Reactor, Task, oneshot};
 use ringlane_transport::{Dialer, Stream};
 use ringlane_wire::frame::encode_request;
 use ringlane_wire::{ApiKey, Request};
@@ -193,11 +193,11 @@ impl Connection {
             written: Notify::new(),
             earlier_deadline: Notify::new(),
         });
-        let priority = Priority::current().inherited();
+        let priority = Queue::current().inherited();
         let tasks = [
-            reactor.spawn_with(priority, pump::write(shared.clone())),
-            reactor.spawn_with(priority, pump::read(shared.clone(), config.response_bytes_max)),
-            reactor.spawn_with(priority, pump::watch(shared.clone())),
+            reactor.spawn(priority, pump::write(shared.clone())),
+            reactor.spawn(priority, pump::read(shared.clone(), config.response_bytes_max)),
+            reactor.spawn(priority, pump::watch(shared.clone())),
         ];
         let versions = negotiate::versions(&shared).await?;
         Ok(Self(Rc::new(Handle { shared, versions, _tasks: tasks })))

@@ -101,7 +101,6 @@ pub struct Refusal {
 
 /// Why a broker responded with `INVALID_RECORD`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum RecordFault {
     /// The topic is compacted, and a record has no key.
     MissingKey,

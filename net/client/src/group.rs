@@ -73,7 +73,6 @@ impl GroupConfig {
 
 /// Where a member begins in a partition that it was assigned.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Start {
     /// The topic.
     pub topic: String,

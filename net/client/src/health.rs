@@ -11,7 +11,6 @@ use crate::metadata::NodeId;
 
 /// Asks for the cluster's faults, the worst first.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct DescribeFaults {}
 
 impl Call for DescribeFaults {
@@ -22,7 +21,6 @@ impl Call for DescribeFaults {
 /// The kinds of [`Fault`]. [`FaultKind::KNOWN`] has them in the order of their severity.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum FaultKind {
     /// No controller is active.
     NoController,
@@ -73,7 +71,6 @@ impl fmt::Display for FaultKind {
 
 /// One reason why a cluster is not healthy.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Fault {
     /// What kind it is.
     pub kind: FaultKind,
@@ -103,7 +100,6 @@ pub async fn faults(client: &Client) -> Result<Vec<Fault>, Error> {
 
 /// Asks for the processes that have recently claimed the id of a node that was running.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct DescribeClaimants {}
 
 impl Call for DescribeClaimants {
@@ -113,7 +109,6 @@ impl Call for DescribeClaimants {
 
 /// A second process with a node's id, such as a restored copy. The cluster ignores it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Claimant {
     /// The id that it claims.
     pub node: NodeId,

@@ -30,7 +30,6 @@ const SAMPLE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How a client hashes a key to its partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum Partitioner {
     /// The default of Java's producer, and of this client.
     Murmur2,

@@ -53,7 +53,6 @@ pub mod mirror;
 mod offsets;
 mod pool;
 mod producer;
-mod race;
 pub mod remote;
 pub mod route;
 pub mod share;
@@ -87,5 +86,4 @@ pub use producer::{
     Acknowledged, Acks, Delivery, FailedRecords, Ledger, Producer, ProducerConfig, ProducerRecord,
     RetiredId, SendCounts, Throttles, murmur2,
 };
-pub use race::{Either, race};
 pub use ringlane_transport::{Dialer, Properties, SecurityProtocol};

@@ -41,7 +41,6 @@ const COLD_BYTES_MIN: f64 = 100_000.0;
 /// that the caller may describe.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct DescribeLoad {
     /// How many of the busiest topics, partitions and clients to report, up to [`ROWS_MAX`].
     pub rows: usize,
@@ -64,7 +63,6 @@ impl Call for DescribeLoad {
 /// Amounts per second.
 #[derive(Clone, Copy, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Rates {
     /// For a client or a broker, all requests. For a topic, each of its partitions in a produce,
     /// or with records or an error in a fetch response.
@@ -112,7 +110,6 @@ impl Rates {
 /// busiest first.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Load {
     /// The brokers that reported, by id.
     pub brokers: Vec<BrokerLoad>,
@@ -131,7 +128,6 @@ pub struct Load {
 /// The load of a broker.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct BrokerLoad {
     /// Its id.
     pub broker: NodeId,
@@ -150,7 +146,6 @@ pub struct BrokerLoad {
 /// The load of a topic.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct TopicLoad {
     /// Its name, or [`OTHER`].
     pub topic: String,
@@ -161,7 +156,6 @@ pub struct TopicLoad {
 /// The load of a partition on one broker.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct PartitionLoad {
     /// Its topic.
     pub topic: String,
@@ -178,7 +172,6 @@ pub struct PartitionLoad {
 /// The load of all connections with one principal and client id.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct ClientLoad {
     /// The principal, such as `User:alice`, or [`OTHER`].
     pub user: String,
@@ -193,7 +186,6 @@ pub struct ClientLoad {
 /// The load of a core.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct CoreLoad {
     /// Its broker.
     pub broker: NodeId,
@@ -215,7 +207,6 @@ pub struct CoreLoad {
 
 /// A client that costs more than it needs to.
 #[derive(Clone, PartialEq, Debug, Serialize)]
-#[non_exhaustive]
 pub struct Finding {
     /// What it does.
     pub kind: FindingKind,
@@ -230,7 +221,6 @@ pub struct Finding {
 /// The kinds of [`Finding`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum FindingKind {
     /// A producer sends many small batches.
     TinyBatches,

@@ -14,7 +14,6 @@ use crate::route::{self, Target};
 
 /// One entry of a broker's `log.dirs`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct LogDir {
     /// The broker that has it.
     pub broker: NodeId,
@@ -34,7 +33,6 @@ pub struct LogDir {
 
 /// A replica's log.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[non_exhaustive]
 pub struct Log {
     /// The topic's name.
     pub topic: String,
@@ -51,7 +49,6 @@ pub struct Log {
 /// Asks a broker how many bytes wait for their deletion on the file system of each log directory.
 /// Needs Describe on the cluster.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct DescribeDeletions {}
 
 impl Call for DescribeDeletions {

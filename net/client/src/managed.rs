@@ -9,7 +9,6 @@ use crate::manage::Call;
 /// Topics and users.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Names {
     /// The topics.
     pub topics: BTreeSet<String>,
@@ -20,7 +19,6 @@ pub struct Names {
 /// Asks for the managed topics that the caller may describe and, with Describe on the cluster, for
 /// the managed users.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ListManaged {}
 
 impl Call for ListManaged {
@@ -35,7 +33,6 @@ impl Call for ListManaged {
 /// response has the names that were left as they are for lack of that permission.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct AlterManaged {
     /// What is managed from now on. Topics that do not exist are left out.
     pub adopt: Names,

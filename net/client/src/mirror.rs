@@ -38,7 +38,6 @@ impl fmt::Debug for Credentials {
 /// What a mirror copies, and from where.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Spec {
     /// `host:port` of the source's brokers.
     pub source: Vec<String>,
@@ -76,7 +75,6 @@ pub struct Spec {
 /// that is tiered, and else the brokers' default.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Tiering {
     /// Its `local.retention.ms`.
     pub local_retention_ms: Option<i64>,
@@ -112,7 +110,6 @@ pub struct Alter {
 /// One change of a mirror.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Change {
     /// Stops copying.
     Pause,

@@ -131,7 +131,6 @@ impl ProducerRecord<'_> {
 
 /// What a producer has sent since it began, retries included.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-#[non_exhaustive]
 pub struct SendCounts {
     /// Produce requests.
     pub requests: u64,

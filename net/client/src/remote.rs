@@ -26,7 +26,6 @@ impl Call for Describe {
 
 /// The state of tiered storage on some brokers.
 #[derive(Serialize, Deserialize, Clone, Default, Debug)]
-#[non_exhaustive]
 pub struct Status {
     /// The brokers that responded.
     pub brokers: Vec<BrokerStatus>,
@@ -38,7 +37,6 @@ pub struct Status {
 
 /// A broker's access to the store.
 #[derive(Serialize, Deserialize, Clone, Default, Debug)]
-#[non_exhaustive]
 pub struct BrokerStatus {
     /// The broker.
     pub id: NodeId,
@@ -54,7 +52,6 @@ pub struct BrokerStatus {
 
 /// The sizes of a tiered topic, counting one replica.
 #[derive(Serialize, Deserialize, Clone, Default, Debug)]
-#[non_exhaustive]
 pub struct TopicStatus {
     /// The bytes in the store.
     pub remote_bytes: u64,
@@ -243,7 +240,6 @@ pub enum LogCheck {
 
 /// Creates a topic from its manifests. Returns `None` if the store has none.
 #[derive(Serialize, Deserialize, Clone, Default, Debug)]
-#[non_exhaustive]
 pub struct Restore {
     /// The topic's name.
     pub topic: String,
@@ -263,7 +259,6 @@ impl Call for Restore {
 /// Like [`Restore`], but returns within a moment, and is repeated until it is done. The broker
 /// reads the manifests in between. Only the last call creates the topic.
 #[derive(Serialize, Deserialize, Clone, Default, Debug)]
-#[non_exhaustive]
 pub struct PollRestore {
     /// What to restore.
     pub restore: Restore,
@@ -278,7 +273,6 @@ impl Call for PollRestore {
 
 /// How far the restore of a topic has come.
 #[derive(Serialize, Deserialize, Clone, Default, Debug)]
-#[non_exhaustive]
 pub struct RestoreProgress {
     /// Until it is done, the partitions that were found so far.
     pub partitions: u64,
@@ -299,7 +293,6 @@ impl RestoreProgress {
 
 /// A topic that was restored, or would be.
 #[derive(Serialize, Deserialize, Clone, Default, Debug)]
-#[non_exhaustive]
 pub struct Restored {
     /// Its name.
     pub topic: String,

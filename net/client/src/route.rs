@@ -11,7 +11,6 @@ use crate::metadata::NodeId;
 
 /// Where a request goes.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub enum Target<'a> {
     /// To any broker.
     Any,

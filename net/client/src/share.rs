@@ -13,7 +13,6 @@
 //! }
 //! ```
 
-#[doc(hidden)]
 pub mod calls;
 mod membership;
 mod records;
@@ -34,7 +33,6 @@ pub use records::ShareRecords;
 
 /// The settings of a [`ShareConsumer`]. The others are group settings on the brokers.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct ShareConfig {
     /// The share group.
     pub group: String,
@@ -66,7 +64,6 @@ impl ShareConfig {
 
 /// What a member says about records.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum Acknowledge {
     /// They were processed.
     Accept = 1,

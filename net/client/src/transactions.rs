@@ -15,7 +15,6 @@ use crate::route::{self, Target};
 
 /// A transactional id that a coordinator knows.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[non_exhaustive]
 pub struct Listing {
     /// The application's `transactional.id`.
     pub transactional_id: String,
@@ -29,7 +28,6 @@ pub struct Listing {
 
 /// The latest transaction of a transactional id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct Description {
     /// The application's `transactional.id`.
     pub transactional_id: String,
@@ -49,7 +47,6 @@ pub struct Description {
 
 /// What a partition's leader knows of a producer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct ProducerState {
     /// The topic's name.
     pub topic: String,

@@ -11,7 +11,6 @@ use crate::manage::Call;
 /// How a sender proves that it has an endpoint's secret.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum Scheme {
     /// The secret is a segment of the URL.
     #[default]
@@ -30,7 +29,6 @@ pub enum Scheme {
 
 impl Scheme {
     /// Returns whether release 0.7 has it.
-    #[doc(hidden)]
     pub fn is_of_0_7(self) -> bool {
         matches!(self, Self::Url | Self::GitHub | Self::Stripe)
     }
@@ -48,7 +46,6 @@ impl fmt::Debug for Secret {
 
 /// An endpoint, without its secret.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct EndpointInfo {
     /// The segment after `/endpoints/` in its URL.
     pub name: String,
@@ -71,7 +68,6 @@ pub struct EndpointInfo {
 
 /// Creates an endpoint. It succeeds if exactly this endpoint exists.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct CreateEndpoint {
     /// Letters, digits, `-`, `_` and `.`.
     pub name: String,
@@ -92,7 +88,6 @@ impl Call for CreateEndpoint {
 
 /// Replaces the secret of an endpoint.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct RotateEndpoint {
     /// The endpoint.
     pub name: String,
@@ -109,7 +104,6 @@ impl Call for RotateEndpoint {
 
 /// Deletes an endpoint. The response says whether it existed.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct RevokeEndpoint {
     /// The endpoint.
     pub name: String,
@@ -122,12 +116,10 @@ impl Call for RevokeEndpoint {
 
 /// Asks for all endpoints. It needs Describe on the cluster.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ListEndpoints {
     /// Release 0.7 does not send this. It gets only its own schemes, because another would make it
     /// fail on the whole list.
     #[serde(default)]
-    #[doc(hidden)]
     pub knows_all_schemes: bool,
 }
 
@@ -145,7 +137,6 @@ impl Call for ListEndpoints {
 /// Asks one broker where it serves endpoints, and what they have got since it started. It needs
 /// Describe on the cluster.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct DescribeDeliveries {}
 
 impl Call for DescribeDeliveries {
@@ -155,7 +146,6 @@ impl Call for DescribeDeliveries {
 
 /// The response to [`DescribeDeliveries`].
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct BrokerDeliveries {
     /// What comes before `/endpoints/`. `None` if the broker serves no endpoints.
     pub url: Option<String>,
@@ -165,7 +155,6 @@ pub struct BrokerDeliveries {
 
 /// What has become of the requests to one endpoint.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Deliveries {
     /// Those whose record was acknowledged.
     pub stored: u64,

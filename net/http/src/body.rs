@@ -31,7 +31,6 @@ pub struct RequestBody {
 }
 
 /// The body of a response.
-#[non_exhaustive]
 pub enum ResponseBody {
     /// Sent with its length.
     Whole(Bytes),

@@ -30,7 +30,6 @@ const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(1);
 
 /// The limits of a client.
 #[derive(Clone)]
-#[non_exhaustive]
 pub struct ClientConfig {
     /// The keys for `https:` URLs. Without them, the system's CAs are trusted.
     pub tls: Option<TlsContext>,
@@ -70,7 +69,6 @@ impl Default for ClientConfig {
 
 /// Why a request got no response.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum Error {
     /// The caller's URL is unusable.
     #[error("invalid URL: {0}")]

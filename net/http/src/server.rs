@@ -73,7 +73,6 @@ impl Shutdown {
 
 /// The limits of a server.
 #[derive(Clone)]
-#[non_exhaustive]
 pub struct ServerConfig {
     /// Makes it an HTTPS server.
     pub tls: Option<Rc<Acceptor>>,
@@ -123,7 +122,6 @@ impl Default for ServerConfig {
 
 /// The client of a request. The server puts it into the request's extensions.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Peer {
     /// Its address.
     pub address: SocketAddr,

@@ -53,7 +53,6 @@ enum Dimension {
 
 /// Why a text is no amount of a unit. The message completes "the value …".
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum AmountError {
     /// It is not a number with a fitting unit.
     #[error("must be a number of {}, or {}", .0.name, .0.examples())]

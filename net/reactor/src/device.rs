@@ -2,7 +2,6 @@
 //! that the shard waits for, by which a hung device is recognised.
 
 mod deletion;
-mod deprecated;
 mod flight_record;
 mod read_budget;
 mod shared_sync;
@@ -80,7 +79,6 @@ struct Handle {
 
 /// A kind of operation. Writes to the page cache go on for a while when flushes do not.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum Lane {
     /// Syncs and direct writes.
     Flush,
@@ -90,7 +88,6 @@ pub enum Lane {
 
 /// The operations of one [`Lane`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-#[non_exhaustive]
 pub struct Progress {
     /// Operations that are running.
     pub in_flight: u32,
@@ -100,7 +97,6 @@ pub struct Progress {
 
 /// What one [`Device`] handle has measured.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-#[non_exhaustive]
 pub struct DeviceStats {
     /// The durations of commits.
     pub commits: Durations,
@@ -114,7 +110,6 @@ pub struct DeviceStats {
 
 /// What a shard has seen of a device's speed.
 #[derive(Clone, Copy, PartialEq, Debug, Default)]
-#[non_exhaustive]
 pub struct DeviceEstimate {
     /// The most that all shards have written in a second. `None` until commits have had a standing
     /// queue, or a bandwidth is assumed.

@@ -4,7 +4,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use crate::priority::Priority;
+use crate::queue::Queue;
 use crate::side::Side;
 use crate::sync::{OneshotReceiver, oneshot_local};
 use crate::{epoll, sim, uring};
@@ -31,7 +31,7 @@ fn trace_start(task: &'static str, bytes: usize) {
 impl<T: 'static> Task<T> {
     pub(crate) fn start(
         side: &Side,
-        priority: Priority,
+        priority: Queue,
         name: &'static str,
         future: impl Future<Output = T> + 'static,
     ) -> Self {

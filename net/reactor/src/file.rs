@@ -337,18 +337,7 @@ impl Disk {
         })
     }
 
-    /// [`Disk::replace`] that the next time needs no inode: the temporary file of that time is made at once, where the old file has
-    /// just given one back.
-    ///
-    /// # Errors
-    /// Of any of the steps, but for the last: without that file the next time makes one.
-    pub async fn replace_and_keep_spare(&self, path: &Path, content: &[u8]) -> io::Result<()> {
-        self.replace(path, content).await?;
-        self.keep_spare(path).await;
-        Ok(())
-    }
-
-    /// The last step of [`Disk::replace_and_keep_spare`].
+    /// Creates the temporary file of the next [`Disk::replace`] now, so that it needs no inode then.
     pub async fn keep_spare(&self, path: &Path) {
         let _ = self.open(&temporary(path), OpenOptions::CREATE_EMPTY).await;
     }

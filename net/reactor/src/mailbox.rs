@@ -6,7 +6,6 @@
 //! burst. No lock is taken unless a lane is full.
 
 use std::future::poll_fn;
-use std::panic::RefUnwindSafe;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::sync::atomic::{AtomicBool, AtomicUsize, fence};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -37,10 +36,6 @@ struct Lanes<M> {
     announced: ArrayQueue<usize>,
     receiver: AtomicWaker,
 }
-
-// The public types were released as unwind safe, which `AtomicWaker` does not declare. Its cell has
-// only the receiver's waker, so a panic leaves no message half written.
-impl<M> RefUnwindSafe for Lanes<M> {}
 
 /// The mailboxes of a broker's shards, made once before the shards start. Each shard joins it once.
 pub struct Mesh<M> {

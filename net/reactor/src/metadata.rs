@@ -51,7 +51,6 @@ pub struct Metadata {
 
 /// What a path names, without following a symbolic link at its end.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct FileId {
     /// The number of the mounted file system.
     pub volume: u64,

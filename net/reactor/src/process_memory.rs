@@ -7,7 +7,6 @@ use crate::{Reactor, aligned, container_limits};
 
 /// See [`Reactor::process_memory`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct ProcessMemory {
     /// What is resident and belongs to no file, so that the kernel cannot evict it.
     pub heap_bytes: u64,

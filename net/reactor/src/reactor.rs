@@ -16,8 +16,8 @@ use crate::file::Disk;
 use crate::linux::{move_threads, process_cpu_time, run_on};
 use crate::listener::{AddressReservation, Listener};
 use crate::meter::Meter;
-use crate::priority::Priority;
-use crate::shard::{Queue, ShardId};
+use crate::queue::Queue;
+use crate::shard::ShardId;
 use crate::side::Side;
 use crate::stalls::{StallDetector, Stalls};
 use crate::stream::{DetachedStream, Stream};
@@ -72,16 +72,7 @@ impl Reactor {
         name: &'static str,
         future: impl Future<Output = T> + 'static,
     ) -> Task<T> {
-        Task::start(&self.0, queue.into(), name, future)
-    }
-
-    /// Like [`Reactor::spawn`], for any priority.
-    pub fn spawn_with<T: 'static>(
-        &self,
-        priority: Priority,
-        future: impl Future<Output = T> + 'static,
-    ) -> Task<T> {
-        Task::start(&self.0, priority, std::any::type_name_of_val(&future), future)
+        Task::start(&self.0, queue, name, future)
     }
 
     /// Does `work` with each of `items`, in a task each, with `at_once` of them at a time; the results in their order.
@@ -256,16 +247,6 @@ impl Reactor {
         work: impl FnOnce() -> T + Send + 'static,
     ) -> io::Result<T> {
         self.run_in(&COMPUTE, self.shard_count().into(), work).await
-    }
-
-    /// Like [`Reactor::compute`] if `work` `is_long`. Otherwise, or if no thread can be created, it
-    /// runs on this shard.
-    pub async fn compute_if<T: Send + 'static>(
-        &self,
-        is_long: bool,
-        work: impl FnOnce() -> T + Send + 'static,
-    ) -> T {
-        self.run_if(&COMPUTE, self.shard_count().into(), is_long, work).await
     }
 
     /// Like [`Reactor::compute`], for `work` that waits in a system call or a foreign library.

@@ -31,7 +31,6 @@ pub(crate) const SMALL_COMMIT_BYTES: usize = 64 << 10;
 
 /// I/O that no client waits for, and that can delay commits.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum BackgroundWork {
     /// A checkpoint writes the page cache out, and syncs it.
     Checkpoint,

@@ -4,7 +4,6 @@ use std::io::Write;
 
 /// Reports that the calling test is skipped. `.ci/run` counts these lines, and its long mode fails
 /// on them.
-#[doc(hidden)]
 pub fn skip_test(reason: &str) {
     let thread = std::thread::current();
     let line = format!("SKIPPED {}: {reason}\n", thread.name().unwrap_or("a test"));

@@ -10,7 +10,7 @@ use std::time::Duration;
 use rustix::process::{getpid, nice};
 use rustix::thread::{sched_getaffinity, sched_setaffinity};
 
-use crate::priority::Priority;
+use crate::queue::Queue;
 use crate::sync::oneshot;
 use turns::{Kind, Turns};
 
@@ -76,7 +76,7 @@ impl Pool {
         work: impl FnOnce() -> T + Send + 'static,
     ) -> io::Result<T> {
         let name = std::any::type_name_of_val(&work);
-        let kind = Kind { name, serves_nodes: Priority::current().serves_nodes() };
+        let kind = Kind { name, serves_nodes: Queue::current().serves_nodes() };
         let (sender, receiver) = oneshot();
         let job = move || drop(sender.send(catch_unwind(AssertUnwindSafe(work))));
         let _ticket = self.submit(threads_max, kind, Box::new(job))?;

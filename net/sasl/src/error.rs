@@ -2,7 +2,6 @@
 
 /// Why a server rejects a login.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum Rejection {
     /// The client's message violates the mechanism's syntax.
     #[error("malformed message: {0}")]
@@ -32,7 +31,6 @@ pub enum Rejection {
 
 /// Why a client cannot complete a login.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum ClientError {
     /// The client's settings are incomplete or invalid.
     #[error("{0}")]

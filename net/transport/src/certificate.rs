@@ -9,7 +9,6 @@ use x509_parser::x509::{AttributeTypeAndValue, X509Name};
 
 /// The fields of a certificate that matter to an operator.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct CertificateSummary {
     /// The distinguished name, as in Kafka's principals.
     pub subject: String,

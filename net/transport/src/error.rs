@@ -7,7 +7,6 @@ use ringlane_wire::ErrorCode;
 
 /// A failure to load security settings, to connect or to authenticate.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum Error {
     /// A local setting, or a file that it names, is unusable.
     #[error("{0}")]

@@ -22,7 +22,6 @@ const HEAD_BYTES_MAX: usize = 64 << 10;
 
 /// Why a proxy's URL is unusable. It never quotes the URL, which may hold a password.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum InvalidProxy {
     /// The URL names SOCKS, or TLS to the proxy itself.
     #[error("only http: proxies are supported; they also carry https: requests")]

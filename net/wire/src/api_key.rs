@@ -9,7 +9,6 @@ use crate::messages::*;
 /// `Name = key, versions, first flexible version, request => response;`.
 /// Versions are those of Kafka 4.4's schemas less the unstable ones. An API without a flexible
 /// version names the one after its last.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! for_each_api {
     ($callback:ident) => {

@@ -269,35 +269,9 @@ pub fn encode_response<M: Message>(
     Ok(response_frame(version, correlation_id, 0, response)?.finish())
 }
 
-/// The same of a response whose records are elsewhere in part: `elsewhere` gives them in order, each with the length that
-/// [`crate::Records::Elsewhere`] said.
-///
-/// # Errors
-/// As [`Message::encode`].
-pub fn encode_response_around<M: Message, T: From<Bytes>>(
-    version: i16,
-    correlation_id: i32,
-    response: &M,
-    elsewhere: impl FnMut(usize) -> T,
-) -> Result<Vec<T>, EncodeError> {
-    Ok(response_frame(version, correlation_id, 0, response)?.finish_around(elsewhere))
-}
-
-/// The same, with the error codes in the response.
-///
-/// # Errors
-/// As [`Message::encode`].
-pub fn encode_response_with_errors<M: Message, T: From<Bytes>>(
-    version: i16,
-    correlation_id: i32,
-    response: &M,
-    elsewhere: impl FnMut(usize) -> T,
-) -> Result<(Vec<T>, Vec<ErrorCode>), EncodeError> {
-    encode_throttled_response(version, correlation_id, 0, response, elsewhere)
-}
-
-/// The same for a client that has to pause for `throttle_time_ms`, where the version has a field
-/// for that.
+/// Like [`encode_response`], and also returns the error codes. It sets `throttle_time_ms` where the
+/// version has that field. `elsewhere` gives the records that are [`crate::Records::Elsewhere`], in
+/// order, each for its length.
 ///
 /// # Errors
 /// As [`Message::encode`].

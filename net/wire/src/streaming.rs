@@ -22,7 +22,6 @@ const IDLE_PARTITION_BYTES_MAX: usize = 42;
 
 /// The fields of a Produce request that apply to all its partitions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ProduceHead<'a> {
     /// As in [`produce::ProduceRequest`].
     pub transactional_id: Option<&'a str>,

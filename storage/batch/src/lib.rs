@@ -5,7 +5,6 @@
 mod batch;
 mod builder;
 mod compression;
-mod deprecated;
 mod error;
 mod marker;
 mod record;
@@ -29,5 +28,5 @@ pub use types::{
 };
 pub use validate::{
     Correction, Inspection, Limits, RecordError, Rejected, ValidBatch, inspect, validate,
-    validate_as_stream, validate_with, validate_with_record_limit,
+    validate_as_stream, validate_with,
 };

@@ -29,6 +29,9 @@ pub struct Limits {
     pub max_message_bytes: usize,
     /// The most that a batch's records may decompress to. Kafka has no such bound.
     pub decompressed_bytes_max: usize,
+    /// `max.decompressed.message.bytes`: the most bytes that one record of a compressed batch may
+    /// have after its size field.
+    pub record_bytes_max: usize,
     /// `message.timestamp.type`. Timestamps that the append overwrites are not checked.
     pub timestamp_type: TimestampType,
     /// The wall clock.
@@ -51,6 +54,7 @@ impl Limits {
         Self {
             max_message_bytes,
             decompressed_bytes_max: max_message_bytes.max(100 << 20),
+            record_bytes_max: usize::MAX,
             timestamp_type: TimestampType::CreateTime,
             now: TimestampMs(0),
             timestamp_before_max_ms: i64::MAX,
@@ -200,21 +204,7 @@ pub fn validate_with<'a>(
     limits: &Limits,
     decompressor: &mut Decompressor,
 ) -> Result<ValidBatch<'a>, Rejected> {
-    validate_with_record_limit(records, limits, usize::MAX, decompressor)
-}
-
-/// Like [`validate_with`], with `max.decompressed.message.bytes`: the most bytes that one record of
-/// a compressed batch may have after its size field.
-///
-/// # Errors
-/// As [`validate_with`].
-pub fn validate_with_record_limit<'a>(
-    records: &'a [u8],
-    limits: &Limits,
-    record_bytes_max: usize,
-    decompressor: &mut Decompressor,
-) -> Result<ValidBatch<'a>, Rejected> {
-    validate_each(records, limits, record_bytes_max, decompressor, |_| {})
+    validate_each(records, limits, decompressor, |_| {})
 }
 
 /// Validates `records` without holding more of them than one record of `record_bytes_max`. `None`
@@ -270,7 +260,7 @@ pub fn inspect(
             timestamps = Some([lowest.min(record.timestamp), highest.max(record.timestamp)]);
         }
     };
-    let batch = validate_each(records, &limits, usize::MAX, decompressor, note).ok()?;
+    let batch = validate_each(records, &limits, decompressor, note).ok()?;
     let (codec, correction) = (batch.codec().ok()?, batch.correction());
     Some(Inspection { len, codec, decompressed_bytes_max, has_all_keys, timestamps, correction })
 }
@@ -288,11 +278,10 @@ impl Inspection {
     }
 }
 
-/// Like [`validate_with_record_limit`], and shows each record to `visit`.
+/// Like [`validate_with`], and shows each record to `visit`.
 fn validate_each<'a>(
     records: &'a [u8],
     limits: &Limits,
-    record_bytes_max: usize,
     decompressor: &mut Decompressor,
     visit: impl FnMut(&Record<'_>),
 ) -> Result<ValidBatch<'a>, Rejected> {
@@ -304,8 +293,8 @@ fn validate_each<'a>(
         .decompress_portable(codec, batch.payload(), limits.decompressed_bytes_max)
         .map_err(undecodable)
         .and_then(|payload| {
-            if codec != Codec::None && payload.len() > record_bytes_max {
-                check_record_sizes(payload, record_bytes_max)?;
+            if codec != Codec::None && payload.len() > limits.record_bytes_max {
+                check_record_sizes(payload, limits.record_bytes_max)?;
             }
             check_records(&batch, payload, limits, visit)
         });

@@ -72,7 +72,6 @@ pub trait Leader {
 
 /// Uploads that continue a log which was restored from a backup.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct LaterUploads {
     /// The head of the newest manifest.
     pub head: Head,
@@ -86,7 +85,6 @@ pub struct LaterUploads {
 
 /// What the settings ask of a partition.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Policy {
     /// What its manifests say of the topic.
     pub topic: TopicDescription,

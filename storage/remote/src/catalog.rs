@@ -20,7 +20,6 @@ const PARTITIONS_AT_ONCE: usize = 32;
 
 /// How far the search for a topic has come.
 #[derive(Clone, Copy, Default, Debug)]
-#[non_exhaustive]
 pub struct Progress {
     /// The partitions that were found so far.
     pub partitions: u64,
@@ -38,7 +37,6 @@ pub(crate) enum Stored {
 
 /// A topic as the store describes it.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct StoredTopic {
     /// Its id.
     pub id: TopicId,

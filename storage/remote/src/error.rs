@@ -2,7 +2,6 @@
 
 /// An error of tiered storage. No message holds a secret or a signed URL.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum Error {
     /// The store is down, slow or overloaded. A retry may succeed.
     #[error("the remote store is unavailable: {0}")]

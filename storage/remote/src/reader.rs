@@ -42,7 +42,6 @@ pub struct ReadRequest {
 
 /// The result of a read, which ends with its segment at the latest.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Records {
     /// Whole batches, as slices that follow each other.
     pub batches: Vec<Bytes>,

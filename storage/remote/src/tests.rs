@@ -87,7 +87,7 @@ impl Replica {
         let recovered = Arc::new(Recovered::read(&disk, data).await.unwrap());
         let journal = JournalConfig { file_bytes: 32 << 10, files: 3, group_bytes_max: 8 << 10 };
         let config = LogManagerConfig { journal, ..LogManagerConfig::default() };
-        let manager = LogManager::new(reactor, data, recovered, config);
+        let manager = LogManager::new(reactor, data, recovered, config, Default::default());
         manager.checkpoint_recovered_logs().await.unwrap();
         manager.open_journal().await.unwrap();
         let config = LogConfig { segment_bytes, durable: false, ..LogConfig::default() };

@@ -31,7 +31,6 @@ pub enum Depth {
 
 /// The result for one partition.
 #[derive(Serialize, Clone, Default, Debug)]
-#[non_exhaustive]
 pub struct Report {
     /// The topic's name.
     pub topic: String,

@@ -68,7 +68,6 @@ pub struct Cleaned {
 
 /// How a cleaner keeps up.
 #[derive(Clone, Copy, Debug, PartialEq)]
-#[non_exhaustive]
 pub struct CleanerStats {
     /// The dirty share of the dirtiest log that was due at its last look, in 0..=1.
     pub dirty_ratio_max: f64,

@@ -20,7 +20,6 @@ use crate::segment::{Batch, Damage, Found, SegmentScan};
 
 /// What comes next in the range.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub enum Stored {
     /// A batch with offsets of the range. It may have others, too.
     Batch(Batch),

@@ -205,7 +205,7 @@ fn source_of(log: &Log, base: Offset, files: Files, offset: Offset) -> Option<So
     let moved = segment.pages.take_if(|pages| pages.path.parent() != Some(state.dir.as_ref()));
     let unchecked_len = if moved.is_some() { segment.len } else { segment.loaded_len };
     let pages = segment.pages.get_or_insert_with(|| {
-        let cold = log.0.manager().0.cold_pages.borrow().clone();
+        let cold = log.0.manager().0.cold_pages.clone();
         Arc::new(SegmentPages::new(&FileKind::Segment.path(&state.dir, base), cold, unchecked_len))
     });
     let pages = Some((log.0.reactor.clone(), pages.clone()));

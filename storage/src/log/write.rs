@@ -55,10 +55,10 @@ pub(crate) struct Writer {
 }
 
 impl Writer {
-    pub(crate) fn new(reactor: &Reactor, config: &LogManagerConfig, once: WriteOnceConfig) -> Self {
+    pub(crate) fn new(reactor: &Reactor, config: &LogManagerConfig) -> Self {
         Self {
             write_buffers: WriteBuffers::new(config.write_buffers),
-            write_once: WriteOnce::new(once),
+            write_once: WriteOnce::new(config.write_once),
             queue_writer: QueueWriter::default(),
             sync: GroupSync::new(reactor, config.concurrent_syncs_max),
             memory: MemoryShare::default(),

@@ -11,7 +11,6 @@ use crate::types::LogKey;
 /// What failed in a log since it was last reported. A log is also reported when it goes offline or
 /// finds damage, which [`crate::Log::is_online`] and [`crate::Log::damaged_ranges`] show.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct LogFaults {
     /// A write found no space or no file descriptor.
     pub is_full: bool,

@@ -60,21 +60,17 @@ pub(crate) struct FileClock {
     /// so a request for many logs must not open all at once.
     lanes: Vec<Semaphore>,
     next_lane: Cell<usize>,
-    open: RefCell<OpenLogs>,
+    open: OpenLogs,
 }
 
 impl FileClock {
-    pub(crate) fn new(max: usize) -> Self {
+    pub(crate) fn new(max: usize, open: OpenLogs) -> Self {
         let lanes = (0..(max / 4).clamp(1, OPENING_MAX)).map(|_| Semaphore::default()).collect();
-        Self { max, lanes, next_lane: Cell::new(0), open: RefCell::new(OpenLogs::new(max)) }
-    }
-
-    pub(crate) fn share(&self, open: OpenLogs) {
-        assert_eq!(self.open.replace(open).len(), 0, "no log has opened files yet");
+        Self { max, lanes, next_lane: Cell::new(0), open }
     }
 
     fn open(&self) -> OpenLogs {
-        self.open.borrow().clone()
+        self.open.clone()
     }
 
     /// Notes a log that has just opened files. Closes the files of others if there are too many,

@@ -1,6 +1,6 @@
 //! The handle of a log manager, and what its parts share.
 
-use std::cell::{Cell, OnceCell, RefCell};
+use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::rc::{Rc, Weak};
@@ -17,7 +17,7 @@ use super::reserve::Allowance;
 use crate::checkpoint::rounds::Rounds;
 use crate::checkpoint::shard_file::ShardCheckpoint;
 use crate::checkpoint::unwritable::Unwritable;
-use crate::config::{IoConfig, LogManagerConfig};
+use crate::config::LogManagerConfig;
 use crate::journal::Journal;
 use crate::log::LogShared;
 use crate::log::batch_cache::CacheBudget;
@@ -36,7 +36,6 @@ pub(crate) struct ManagerShared {
     pub(crate) disk: Disk,
     pub(crate) device: Device,
     pub(crate) config: LogManagerConfig,
-    pub(super) io: Cell<IoConfig>,
     pub(super) allowance: Allowance,
     /// Rings when the appends of a log are interrupted.
     pub(crate) interrupted: Notify,
@@ -65,7 +64,7 @@ pub(crate) struct ManagerShared {
     pub(crate) undecided_copies: RefCell<BTreeMap<LogKey, AbandonedCopy>>,
     pub(crate) spans_out: SpansOut,
     /// With its capacity.
-    pub(crate) cold_pages: RefCell<(ColdPages, u64)>,
+    pub(crate) cold_pages: (ColdPages, u64),
     pub(crate) batch_caches: CacheBudget,
     pub(crate) unwritable: Unwritable,
     pub(crate) faults: Faults,

@@ -17,7 +17,6 @@ const EXCEPTIONS_MAX: usize = 4096;
 /// What a replica needs to date the batches that it copies. Without it, each batch counts as a sign
 /// of life at the time of the copy.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ProducerAges {
     /// It describes the batches up to this leader epoch.
     pub leader_epoch: LeaderEpoch,

@@ -16,7 +16,7 @@ use ringlane_batch::{
 use ringlane_reactor::sim::{HostId, Options, Simulation};
 use ringlane_reactor::{OpenOptions, Reactor};
 use ringlane_storage::journal::JournalConfig;
-use ringlane_storage::{
+use ringlane_storage::{IoConfig, SharedResources, 
     Appended, Log, LogConfig, LogKey, LogManager, LogManagerConfig, Origin, PartitionDirectory,
     Recovered, WriteBufferConfig, replay, replay_salvaged,
 };
@@ -96,6 +96,7 @@ pub(crate) fn manager_config() -> LogManagerConfig {
         },
         // A dozen batches.
         batch_cache_bytes_max: 5000,
+        io: IoConfig::MINIMAL,
         ..LogManagerConfig::default()
     }
 }
@@ -107,6 +108,16 @@ pub(crate) async fn manager_in(
     data: &Path,
     partitions: &[PartitionDirectory],
 ) -> LogManager {
+    configured_manager_in(reactor, data, partitions, manager_config(), Default::default()).await
+}
+
+pub(crate) async fn configured_manager_in(
+    reactor: &Reactor,
+    data: &Path,
+    partitions: &[PartitionDirectory],
+    config: LogManagerConfig,
+    shared: SharedResources,
+) -> LogManager {
     let disk = reactor.disk();
     disk.create_dir_all(data).await.expect("a good disk");
     let mut recovered = Recovered::read(&disk, data).await.expect("whole checkpoints");
@@ -115,14 +126,19 @@ pub(crate) async fn manager_in(
         recovered.merge(replayed.expect("a good disk"));
     }
     replay_salvaged(&disk, &mut recovered, partitions).await.expect("whole files");
-    LogManager::new(reactor, data, Arc::new(recovered), manager_config())
+    LogManager::new(reactor, data, Arc::new(recovered), config, shared)
 }
 
 /// Returns the same for the log of these tests.
 pub(crate) async fn manager(reactor: &Reactor) -> LogManager {
+    manager_with(reactor, IoConfig::MINIMAL).await
+}
+
+pub(crate) async fn manager_with(reactor: &Reactor, io: IoConfig) -> LogManager {
     let (topic, partition, path) = ("orders".to_string(), PartitionIndex(0), dir());
     let directory = PartitionDirectory { topic, partition, path, topic_id: Some(TOPIC) };
-    manager_in(reactor, Path::new("/data"), &[directory]).await
+    let (data, config) = (Path::new("/data"), LogManagerConfig { io, ..manager_config() });
+    configured_manager_in(reactor, data, &[directory], config, Default::default()).await
 }
 
 pub(crate) async fn begin(manager: &LogManager) {

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_batch::{HighWatermark, Offset, TimestampMs};
-use ringlane_storage::{Cleanable, Cleaner, CleanerConfig, LogConfig, ScrubConfig, Scrubber};
+use ringlane_storage::{Cleanable, Cleaner, CleanerConfig, LogConfig, Scrubber};
 
 use crate::common::*;
 use crate::{COMPACTION, clean, clean_with, compacted, fill, filled, put, rows, state};
@@ -250,8 +250,7 @@ fn a_scrub_beside_a_round_takes_nothing_for_damage() {
         let (mut simulation, host) = filled(seed, 80, compacted(COMPACTION));
         simulation.block_on(host, move |reactor| async move {
             let log = open(&reactor, compacted(COMPACTION)).await;
-            let config = ScrubConfig { bytes_per_second: 1 << 40, interval: Duration::ZERO };
-            let (scrubber, scrubbed) = (Scrubber::new(&reactor, config), log.clone());
+            let (scrubber, scrubbed) = (Scrubber::new(&reactor, 1 << 40), log.clone());
             let scrubs = reactor.spawn(ringlane_reactor::Queue::Background, async move {
                 for _ in 0..40 {
                     scrubber.scrub(&scrubbed).await;

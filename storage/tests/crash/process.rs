@@ -94,9 +94,8 @@ impl Process {
         };
         let manager = |reactor| {
             let (recovered, config) = (recovered.clone(), config.clone());
-            let manager =
-                LogManager::with_write_once(reactor, data(), recovered, config, start.load.config);
-            manager.set_io_config(start.load.io);
+            let config = LogManagerConfig { write_once: start.load.config, io: start.load.io, ..config };
+let manager = LogManager::new(reactor, data(), recovered, config, Default::default());
             manager
         };
         let managers: Vec<LogManager> = reactors.iter().map(manager).collect();

@@ -229,7 +229,7 @@ async fn create_with_rounds_on_demand(reactor: &Reactor) -> Log {
         checkpoint_interval_bytes: u64::MAX,
         ..manager_config()
     };
-    let manager = LogManager::new(reactor, data, recovered, config);
+    let manager = LogManager::new(reactor, data, recovered, config, Default::default());
     let log = Log::create(&manager, &dir(), KEY, small()).await.expect("a new log");
     begin(&manager).await;
     log

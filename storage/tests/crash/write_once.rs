@@ -30,7 +30,7 @@ pub(crate) struct Load {
 
 impl Default for Load {
     fn default() -> Self {
-        let (config, io) = Default::default();
+        let (config, io) = (WriteOnceConfig::default(), IoConfig::MINIMAL);
         Self { config, io, scale: 1, reached: Rc::default() }
     }
 }
@@ -60,7 +60,7 @@ impl Load {
 
     /// Returns this load with a broker's use of the device. Its sizes shrink as the journal's have.
     pub(crate) fn on_broker(self, seed: u64) -> Self {
-        let (mut rng, mut io) = (Rng::new(seed ^ 0xb20c), IoConfig::of_broker());
+        let (mut rng, mut io) = (Rng::new(seed ^ 0xb20c), IoConfig::default());
         (io.reserve_bytes, io.journal_files_max) = (4 << 10, 6);
         io.checkpoint_base_bytes = 1 + rng.below(200);
         // As in a directory that is not the shard's home.

@@ -18,13 +18,13 @@ fn a_full_disk_refuses_the_first_log_until_the_journal_has_its_space() {
         let capacity = |capacity_bytes| DiskFaults { capacity_bytes, ..DiskFaults::default() };
         simulation.set_disk_faults(host, capacity(100 * MIB));
         let manager = simulation.block_on(host, move |reactor| async move {
-            let (mut config, mut io) = (manager_config(), IoConfig::of_broker());
+            let (mut config, mut io) = (manager_config(), IoConfig::default());
             (config.journal.file_bytes, io.reserve_bytes) = (2 * MIB, reserve_bytes);
             let data = Path::new("/data");
             reactor.disk().create_dir_all(data).await.unwrap();
             reactor.disk().sync_dir(Path::new("/")).await.unwrap();
-            let manager = LogManager::new(&reactor, data, Arc::default(), config);
-            manager.set_io_config(io);
+config.io = io;
+            let manager = LogManager::new(&reactor, data, Arc::default(), config, Default::default());
             begin(&manager).await;
             manager
         });

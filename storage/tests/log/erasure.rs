@@ -13,14 +13,14 @@ use crate::common::{KEY, append, batch_of, begin, dir, durable, manager_config, 
 const INTERVAL: Duration = Duration::from_secs(10);
 
 async fn create(reactor: &Reactor, file_bytes: u64, erases: bool) -> (LogManager, Log) {
-    let (mut config, mut io) = (manager_config(), IoConfig::default());
+    let (mut config, mut io) = (manager_config(), IoConfig::MINIMAL);
     (config.journal.file_bytes, config.journal.files) = (file_bytes, 2);
     config.checkpoint_interval_bytes = u64::MAX;
     io.erase_interval = erases.then_some(INTERVAL);
     reactor.disk().create_dir_all(Path::new("/data")).await.unwrap();
     reactor.disk().sync_dir(Path::new("/")).await.unwrap();
-    let manager = LogManager::new(reactor, Path::new("/data"), Arc::default(), config);
-    manager.set_io_config(io);
+config.io = io;
+    let manager = LogManager::new(reactor, Path::new("/data"), Arc::default(), config, Default::default());
     let log = Log::create(&manager, &dir(), KEY, LogConfig::default()).await.unwrap();
     begin(&manager).await;
     (manager, log)

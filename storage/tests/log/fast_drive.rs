@@ -25,11 +25,10 @@ async fn create(reactor: &Reactor, once: WriteOnceConfig) -> (LogManager, Log) {
     let journal = JournalConfig { file_bytes: 64 << 10, files: 4, group_bytes_max: 16 << 10 };
     let (config, data) = (LogManagerConfig { journal, ..Default::default() }, Path::new("/data"));
     reactor.disk().create_dir_all(data).await.unwrap();
-    let manager = LogManager::with_write_once(reactor, data, Arc::default(), config, once);
-    let mut io = IoConfig::default();
-    (io.paces_commits, io.grows_journal) = (true, true);
-    (io.journal_files_max, io.direct_cache_bytes_max) = (16, 512 << 10);
-    manager.set_io_config(io);
+    let io = IoConfig { paces_commits: true, grows_journal: true, ..IoConfig::MINIMAL };
+    let io = IoConfig { journal_files_max: 16, direct_cache_bytes_max: 512 << 10, ..io };
+    let config = LogManagerConfig { write_once: once, io, ..config };
+    let manager = LogManager::new(reactor, data, Arc::default(), config, Default::default());
     let log = Log::create(&manager, &dir(), KEY, LogConfig::default()).await.unwrap();
     begin(&manager).await;
     (manager, log)

@@ -13,7 +13,7 @@ use ringlane_batch::{
 use ringlane_reactor::{
     File, LocalFuture, OpenOptions, Reactor, ShardConfig, reserve_address, run_shards,
 };
-use ringlane_storage::{ColdPages, Log, LogConfig, LogDirectory, LogManager, Origin, SpanPiece};
+use ringlane_storage::{SharedResources, Log, LogConfig, LogDirectory, LogManager, Origin, SpanPiece};
 
 const NAME: &str = "orders-0";
 const BATCHES: i32 = 100;
@@ -140,8 +140,9 @@ impl History {
     ) {
         let data = std::env::temp_dir().join(format!("ringlane-{name}-{}", std::process::id()));
         let run = move |reactor: Reactor, data: PathBuf| async move {
-            let (manager, dir) = (manager_in(&reactor, &data, &[]).await, data.join(NAME));
-            manager.share_cold_pages(ColdPages::default(), cold_bytes);
+            let shared = SharedResources { cold_page_bytes: cold_bytes, ..Default::default() };
+            let manager = configured_manager_in(&reactor, &data, &[], manager_config(), shared).await;
+            let dir = data.join(NAME);
             let config = LogConfig { durable: false, ..LogConfig::default() };
             let log = Log::create(&manager, &dir, KEY, config).await.expect("a new log");
             begin(&manager).await;

@@ -36,7 +36,7 @@ async fn create_logs<const N: usize>(reactor: &Reactor) -> (LogManager, [Log; N]
     };
     let rounds =
         LogManagerConfig { write_buffers, checkpoint_interval_bytes: u64::MAX, ..manager_config() };
-    let manager = LogManager::new(reactor, data, recovered, rounds);
+    let manager = LogManager::new(reactor, data, recovered, rounds, Default::default());
     let mut logs = Vec::new();
     for n in 0..N {
         let (dir, key) = (data.join(format!("orders-{n}")), (TOPIC, PartitionIndex(n as i32)));

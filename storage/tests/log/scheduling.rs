@@ -15,9 +15,9 @@ async fn create_with(
     config: LogConfig,
     change: fn(&mut IoConfig),
 ) -> (LogManager, Log) {
-    let (manager, mut io) = (manager(reactor).await, IoConfig::default());
+    let mut io = IoConfig::MINIMAL;
     change(&mut io);
-    manager.set_io_config(io);
+    let manager = manager_with(reactor, io).await;
     let log = Log::create(&manager, &dir(), KEY, config).await.expect("a new log");
     begin(&manager).await;
     (manager, log)

@@ -8,7 +8,7 @@ use crate::common::*;
 use ringlane_batch::{HighWatermark, LeaderEpoch, Offset, batches};
 use ringlane_reactor::sim::{CrashKind, DiskFaults, HostId, Options, Simulation};
 use ringlane_reactor::{Queue, Reactor};
-use ringlane_storage::{DamagedRange, Log, Origin, Patch, ReadError, ScrubConfig, Scrubber};
+use ringlane_storage::{DamagedRange, Log, Origin, Patch, ReadError, Scrubber};
 
 /// A host with a closed log of 60 batches in segments of a dozen.
 pub(crate) fn with_log() -> (Simulation, HostId) {
@@ -25,8 +25,7 @@ pub(crate) fn with_log() -> (Simulation, HostId) {
 }
 
 fn scrubber(reactor: &Reactor, bytes_per_second: u64) -> Scrubber {
-    let interval = Duration::from_secs(600);
-    Scrubber::new(reactor, ScrubConfig { bytes_per_second, interval })
+    Scrubber::new(reactor, bytes_per_second)
 }
 
 /// Reads each offset by itself: those that are refused as damaged.
@@ -149,7 +148,7 @@ fn a_bit_that_flips_on_the_way_is_no_damage() {
 }
 
 #[test]
-fn a_pass_keeps_to_its_rate_and_repeats() {
+fn a_pass_keeps_to_its_rate() {
     let (mut simulation, host) = with_log();
     simulation.block_on(host, async |reactor: Reactor| {
         let log = open(&reactor, small()).await;
@@ -159,15 +158,6 @@ fn a_pass_keeps_to_its_rate_and_repeats() {
         assert!(report.bytes >= complete - 2000, "{report:?} of {complete}");
         let took = (reactor.now() - began).as_secs();
         assert!((report.bytes / 1000..report.bytes / 1000 + 2).contains(&took), "{took} s");
-        let passes = std::rc::Rc::new(std::cell::Cell::new(0));
-        let (logs, counted) = (log.clone(), passes.clone());
-        let endless = scrubber(&reactor, 1 << 30);
-        let count = move |_| counted.set(counted.get() + 1);
-        #[allow(deprecated, reason = "a released function keeps working")]
-        let endless = async move { endless.run(|| vec![logs.clone()], count).await };
-        let half_an_hour = Duration::from_secs(1800 + 60);
-        assert!(reactor.timeout(half_an_hour, endless).await.is_err(), "it goes on");
-        assert_eq!(passes.get(), 4, "at once, and every ten minutes");
     });
 }
 

@@ -67,7 +67,7 @@ async fn written(reactor: &Reactor, open_logs_max: usize, segments: i64) -> Log 
     disk.create_dir_all(data).await.expect("a good disk");
     let recovered = Recovered::read(&disk, data).await.expect("a new directory");
     let config = LogManagerConfig { open_logs_max, ..manager_config() };
-    let manager = LogManager::new(reactor, data, Arc::new(recovered), config);
+    let manager = LogManager::new(reactor, data, Arc::new(recovered), config, Default::default());
     let segment_bytes = 10 * batch(1).len() as u64;
     let config = LogConfig { segment_bytes, index_interval_bytes: 300, ..small() };
     let log = Log::create(&manager, &dir(), KEY, config).await.expect("a new log");

@@ -17,7 +17,7 @@ async fn manager_after_a_clean_stop(reactor: &Reactor) -> LogManager {
     disk.create_dir_all(data).await.expect("a good disk");
     let recovered = Recovered::read(&disk, data).await.expect("whole checkpoints");
     let config = LogManagerConfig { checkpoint_interval_bytes: u64::MAX, ..manager_config() };
-    let manager = LogManager::new(reactor, data, Arc::new(recovered), config);
+    let manager = LogManager::new(reactor, data, Arc::new(recovered), config, Default::default());
     begin(&manager).await;
     manager
 }

@@ -15,7 +15,7 @@ use ringlane_reactor::sim::{CrashKind, DiskFaults, Options};
 use ringlane_reactor::{OpenOptions, Queue, Reactor};
 use ringlane_storage::{
     AppendError, Cleanable, Cleaner, CleanerConfig, CompactionConfig, Log, LogConfig, Origin,
-    ScrubConfig, Scrubber, TransactionVersion, Verification, VerificationGuard,
+    Scrubber, TransactionVersion, Verification, VerificationGuard,
 };
 
 const V1: TransactionVersion = TransactionVersion::V1;
@@ -465,8 +465,7 @@ fn the_scrubber_finds_offsets_that_mislead_shorter_fetches_and_clients() {
 }
 
 pub(crate) async fn scrub(reactor: &Reactor, log: &Log) {
-    let config = ScrubConfig { bytes_per_second: 1 << 20, interval: Duration::ZERO };
-    Scrubber::new(reactor, config).scrub(log).await;
+    Scrubber::new(reactor, 1 << 20).scrub(log).await;
 }
 
 #[test]
@@ -506,9 +505,8 @@ fn checking_the_segments_of_a_long_transaction_reads_it_a_bounded_number_of_time
         }
         end_transaction(&log, 5, false).await;
         log.checkpoint().await.expect("a good disk");
-        let (began, config) =
-            (reactor.now(), ScrubConfig { bytes_per_second: RATE, interval: Duration::ZERO });
-        let once = Scrubber::new(&reactor, config).scrub(&log).await.bytes;
+        let began = reactor.now();
+        let once = Scrubber::new(&reactor, RATE).scrub(&log).await.bytes;
         let read = (reactor.now() - began).as_secs() * RATE;
         assert!(log.segment_count() > 30 && read < 4 * once, "{read} bytes for {once}");
     });

@@ -265,7 +265,7 @@ fn logs_hold_no_more_than_their_shares_together() {
         let write_buffers =
             WriteBufferConfig { writeback_bytes_max: 0, ..manager_config().write_buffers };
         let config = LogManagerConfig { write_buffers, ..manager_config() };
-        let manager = LogManager::new(&reactor, data, recovered, config);
+        let manager = LogManager::new(&reactor, data, recovered, config, Default::default());
         let mut logs = Vec::new();
         for n in 0..LOGS {
             let (dir, key) = (data.join(format!("orders-{n}")), (TOPIC, PartitionIndex(n)));

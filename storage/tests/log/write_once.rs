@@ -40,8 +40,8 @@ async fn create(reactor: &Reactor, writer: SegmentWriter) -> (LogManager, Log) {
     let mut config = LogManagerConfig { checkpoint_interval_bytes: u64::MAX, ..manager_config() };
     config.journal.file_bytes = 256 << 10;
     reactor.disk().create_dir_all(Path::new(DATA)).await.unwrap();
-    let manager =
-        LogManager::with_write_once(reactor, Path::new(DATA), Arc::default(), config, once);
+    let config = LogManagerConfig { write_once: once, io: IoConfig::MINIMAL, ..config };
+let manager = LogManager::new(reactor, Path::new(DATA), Arc::default(), config, Default::default());
     let log = Log::create(&manager, &dir(), KEY, LogConfig::default()).await.unwrap();
     begin(&manager).await;
     append_large(&log).await;
@@ -169,7 +169,8 @@ fn logs_that_are_synced_together_keep_their_remainders_out_of_the_page_cache() {
         let (data, mut config) = (Path::new(DATA), LogManagerConfig::default());
         config.journal.file_bytes = 1 << 20;
         reactor.disk().create_dir_all(data).await.unwrap();
-        let manager = LogManager::with_write_once(&reactor, data, Arc::default(), config, once);
+        let config = LogManagerConfig { write_once: once, io: IoConfig::MINIMAL, ..config };
+let manager = LogManager::new(&reactor, data, Arc::default(), config, Default::default());
         let mut logs = Vec::new();
         for index in 0..6 {
             let (dir, key) = (data.join(format!("orders-{index}")), (KEY.0, PartitionIndex(index)));
@@ -213,7 +214,8 @@ fn a_busy_log_is_acknowledged_by_the_journal_and_reaches_its_segment_by_direct_w
         disk.create_dir_all(data).await.unwrap();
         let (mut config, mut once) = (LogManagerConfig::default(), WriteOnceConfig::default());
         (config.journal.file_bytes, once.writer) = (4 << 20, SegmentWriter::Adaptive);
-        let manager = LogManager::with_write_once(&reactor, data, Arc::default(), config, once);
+        let config = LogManagerConfig { write_once: once, io: IoConfig::MINIMAL, ..config };
+let manager = LogManager::new(&reactor, data, Arc::default(), config, Default::default());
         let log = Log::create(&manager, &dir(), KEY, LogConfig::default()).await.unwrap();
         begin(&manager).await;
         for _ in 0..60 {
@@ -240,7 +242,8 @@ fn a_burst_after_a_pause_stays_cached_whenever_it_begins() {
             disk.create_dir_all(data).await.unwrap();
             let (mut config, mut once) = (LogManagerConfig::default(), WriteOnceConfig::default());
             (config.journal.file_bytes, once.writer) = (4 << 20, SegmentWriter::Adaptive);
-            let manager = LogManager::with_write_once(&reactor, data, Arc::default(), config, once);
+            let config = LogManagerConfig { write_once: once, io: IoConfig::MINIMAL, ..config };
+let manager = LogManager::new(&reactor, data, Arc::default(), config, Default::default());
             let log = Log::create(&manager, &dir(), KEY, LogConfig::default()).await.unwrap();
             begin(&manager).await;
             let is_last_cached = || {
@@ -279,10 +282,8 @@ fn the_remainder_of_a_log_that_falls_idle_reaches_its_segment() {
 fn a_deferred_journal_is_created_for_the_first_log_and_protects_it() {
     let (mut simulation, host) = world(Options::seed(1));
     simulation.block_on(host, |reactor| async move {
-        let (manager, mut io) = (manager(&reactor).await, IoConfig::default());
+        let manager = manager_with(&reactor, IoConfig { defers_journal: true, ..IoConfig::MINIMAL }).await;
         reactor.disk().sync_dir(Path::new("/")).await.unwrap();
-        io.defers_journal = true;
-        manager.set_io_config(io);
         begin(&manager).await;
         let first_file = Path::new("/data/journal/shard-0-0.journal");
         let has_journal = async || reactor.disk().read(first_file, 1 << 20).await.is_ok();
@@ -305,14 +306,14 @@ fn a_journal_and_the_reserve_take_their_space_for_the_first_log() {
     let disk = DiskFaults { capacity_bytes: 100 * MIB, ..DiskFaults::default() };
     simulation.set_disk_faults(host, disk);
     simulation.block_on(host, |reactor| async move {
-        let (mut config, mut io) = (manager_config(), IoConfig::default());
+        let (mut config, mut io) = (manager_config(), IoConfig::MINIMAL);
         (config.journal.file_bytes, io.reserve_bytes) = (2 * MIB, MIB);
         (io.defers_space, io.grows_journal) = (true, true);
         let (data, once) = (Path::new(DATA), WriteOnceConfig::default());
         reactor.disk().create_dir_all(data).await.unwrap();
         reactor.disk().sync_dir(Path::new("/")).await.unwrap();
-        let manager = LogManager::with_write_once(&reactor, data, Arc::default(), config, once);
-        manager.set_io_config(io);
+        let config = LogManagerConfig { write_once: once, io, ..config };
+let manager = LogManager::new(&reactor, data, Arc::default(), config, Default::default());
         begin(&manager).await;
         reactor.sleep(Duration::from_secs(600)).await;
         let used = || 100 * MIB - reactor.disk().space(data).unwrap().free_bytes;
@@ -333,9 +334,7 @@ fn a_log_that_is_being_created_while_its_journal_is_deferred_takes_appends() {
     for seed in 0..20 {
         let (mut simulation, host) = world(Options::seed(seed));
         simulation.block_on(host, |reactor| async move {
-            let (manager, mut io) = (manager(&reactor).await, IoConfig::default());
-            io.defers_journal = true;
-            manager.set_io_config(io);
+            let manager = manager_with(&reactor, IoConfig { defers_journal: true, ..IoConfig::MINIMAL }).await;
             manager.checkpoint_recovered_logs().await.unwrap();
             let starting = manager.clone();
             let startup = async move { starting.open_journal().await.unwrap() };
@@ -354,12 +353,12 @@ fn a_deferred_journal_that_a_log_needs_is_opened_when_the_disk_has_space_again()
     let small = DiskFaults { capacity_bytes: 1 << 20, ..DiskFaults::default() };
     simulation.set_disk_faults(host, small);
     let (_manager, log) = simulation.block_on(host, |reactor| async move {
-        let (mut config, mut io) = (manager_config(), IoConfig::default());
+        let (mut config, mut io) = (manager_config(), IoConfig::MINIMAL);
         (config.journal.file_bytes, io.defers_journal) = (2 << 20, true);
         reactor.disk().create_dir_all(Path::new(DATA)).await.unwrap();
         let (data, once) = (Path::new(DATA), WriteOnceConfig::default());
-        let manager = LogManager::with_write_once(&reactor, data, Arc::default(), config, once);
-        manager.set_io_config(io);
+        let config = LogManagerConfig { write_once: once, io, ..config };
+let manager = LogManager::new(&reactor, data, Arc::default(), config, Default::default());
         manager.checkpoint_recovered_logs().await.unwrap();
         let starting = manager.clone();
         let startup = reactor.spawn(Queue::Client, async move { starting.open_journal().await });
@@ -640,8 +639,8 @@ fn medium_batches_bypass_the_journal_only_while_commits_queue() {
         let mut config = LogManagerConfig::default();
         config.journal.file_bytes = 1 << 20;
         reactor.disk().create_dir_all(Path::new(DATA)).await.unwrap();
-        let manager =
-            LogManager::with_write_once(&reactor, Path::new(DATA), Arc::default(), config, once);
+        let config = LogManagerConfig { write_once: once, io: IoConfig::MINIMAL, ..config };
+let manager = LogManager::new(&reactor, Path::new(DATA), Arc::default(), config, Default::default());
         let log = Log::create(&manager, &dir(), KEY, LogConfig::default()).await.unwrap();
         begin(&manager).await;
         (manager, log)

@@ -21,7 +21,6 @@ const CACHED_LEAD_MIN: f64 = 1.15;
 
 /// The durable bandwidth of both segment writers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct SegmentWriters {
     /// Through the page cache.
     pub cached_bytes_per_second: u64,

@@ -32,7 +32,6 @@ struct Cpu {
 
 /// Where shards and their kernel workers run.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct ShardPlan {
     /// The CPU of each shard. A CPU appears again if there are more shards than CPUs.
     pub cpus: Vec<usize>,

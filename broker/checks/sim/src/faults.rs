@@ -7,7 +7,6 @@ use ringlane_reactor::Rng;
 
 /// A fault, or an ordinary operation that removes or moves data.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, ValueEnum)]
-#[non_exhaustive]
 pub enum Fault {
     /// A broker's process is killed.
     Kill,

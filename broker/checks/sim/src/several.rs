@@ -49,7 +49,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use ringlane_controller::ClusterImage;
-use ringlane_reactor::Priority;
+use ringlane_reactor::Queue;
 use ringlane_reactor::Reactor;
 use ringlane_reactor::sim::{CrashKind, DiskFaults, HostId, Options, Simulation};
 
@@ -334,7 +334,7 @@ impl Brokers {
         // The broker may have more shards after its next start.
         let (host, shards) = (self.member(node).host, 0..128);
         for shard in shards.map(ringlane_reactor::ShardId) {
-            for priority in [Priority::CLIENT, Priority::Bulk] {
+            for priority in [Queue::Client, Queue::Bulk] {
                 self.simulation.set_crowd(host, (shard, priority), wait);
             }
         }

@@ -72,8 +72,7 @@ fn spread(sources: &[Source]) -> BTreeMap<String, usize> {
         }
     }
     let mut spread = BTreeMap::new();
-    // Deprecated methods only forward to their replacements.
-    for source in sources.iter().filter(|source| !source.path.ends_with("/deprecated.rs")) {
+    for source in sources {
         for name in implemented(&source.production) {
             let files = declaring.get(&(root(&source.path), name.clone()));
             if let Some(home) = files.and_then(|files| home(&source.path, files)) {

@@ -18,7 +18,6 @@ use crate::survey::Survey;
 
 /// Why an operator's change is impossible.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum ChangeError {
     /// Some node runs a release without the balancer, or without this change.
     #[error(

@@ -16,7 +16,6 @@ const SAME_VOLUME_BYTES: u64 = 64 << 20;
 
 /// Asks a broker for its [`Homes`]. Needs Describe on the cluster.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct DescribeHomes {}
 
 impl Call for DescribeHomes {
@@ -30,7 +29,6 @@ pub type Homes = BTreeMap<String, BTreeMap<i32, usize>>;
 /// Why a log changes its directory.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Reason {
     /// Its directory has too many leaders of its topic.
     Topic,
@@ -48,7 +46,6 @@ pub enum Reason {
 
 /// A change of a log's directory.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Move {
     /// The topic.
     pub topic: String,
@@ -66,7 +63,6 @@ pub struct Move {
 
 /// What a directory holds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize)]
-#[non_exhaustive]
 pub struct Load {
     /// How many replicas it has.
     pub replicas: u64,
@@ -78,7 +74,6 @@ pub struct Load {
 
 /// Why a plan misses a goal.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum Obstacle {
     /// The directory of this index is offline, so the broker starts no move.
     Offline(usize),
@@ -90,7 +85,6 @@ pub enum Obstacle {
 
 /// What evens out the directories of a broker.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Plan {
     /// The running moves and the new ones, by topic and partition.
     pub moves: Vec<Move>,

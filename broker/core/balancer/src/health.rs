@@ -16,7 +16,6 @@ use crate::state::{BLOCKED_MAX, State, partition, topic_name};
 
 /// Asks a broker for its [`Condition`].
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct DescribeCondition {}
 
 impl Call for DescribeCondition {
@@ -27,7 +26,6 @@ impl Call for DescribeCondition {
 /// What a broker knows of itself and of its followers beyond the cluster image.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Condition {
     /// Why it fails its own health check.
     pub problem: Option<String>,
@@ -57,7 +55,6 @@ impl Unserved {
 /// Why a leader cannot serve a partition.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Cause {
     /// The log cannot be used.
     Offline,
@@ -107,7 +104,6 @@ pub type Conditions = BTreeMap<BrokerId, Option<Condition>>;
 
 /// What a node knows of the controllers.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Controllers {
     /// Whether one is active.
     pub has_active: bool,

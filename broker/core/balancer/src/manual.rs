@@ -31,7 +31,6 @@ pub(crate) const START_MAX: Duration = Duration::from_secs(60);
 /// action responds with INVALID_REQUEST.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Action {
     /// Checks reassignments, given as topic, partition and brokers, and marks all or none of them.
     Throttle(Vec<(String, i32, Vec<i32>)>),

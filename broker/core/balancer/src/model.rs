@@ -15,7 +15,6 @@ use crate::survey::{Disk, Rates, Survey};
 
 /// The `ringlane.balance.*` settings.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-#[non_exhaustive]
 pub struct Settings {
     /// Whether to rebalance, and to replace dead brokers, without being asked.
     pub continuous: bool,

@@ -48,7 +48,6 @@ pub fn status(image: &ClusterImage, settings: &Settings, survey: &Survey) -> Sta
 
 /// The balancer's metrics.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct Gauges {
     /// Moves that are running or queued.
     pub moves: u64,

@@ -13,7 +13,6 @@ mod subscription;
 mod tests;
 
 pub use instances::{Instances, Refused};
-#[doc(hidden)]
 pub use otlp::{PushError, read_matching};
 pub use otlp::{Unreadable, Value, read};
 pub use subscription::{

@@ -58,7 +58,6 @@ fn pattern(text: &str) -> Result<(usize, Regex), String> {
 }
 
 /// Returns the type and the default of one of [`KEYS`].
-#[doc(hidden)]
 pub fn definition(key: &str) -> (Type, String) {
     match key {
         INTERVAL_MS => (Type::Int, INTERVAL_MS_DEFAULT.to_string()),
@@ -132,7 +131,6 @@ pub struct Wanted {
 
 impl Wanted {
     /// Returns whether a subscription asks for the metric.
-    #[doc(hidden)]
     pub fn includes(&self, metric: &str) -> bool {
         self.metrics.iter().any(|prefix| prefix == ALL || metric.starts_with(prefix))
     }

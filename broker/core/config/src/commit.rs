@@ -8,7 +8,6 @@ use super::value::{Type, Value};
 
 /// `ringlane.commit`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum CommitMode {
     /// Every replica of the ISR, as in Kafka.
     Isr,

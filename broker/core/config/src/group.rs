@@ -22,7 +22,6 @@ type Overrides = BTreeMap<String, String>;
 
 settings! {
     /// Every setting of a consumer, share or streams group.
-    #[non_exhaustive]
     GroupSettings(broker: &BrokerConfig);
     dynamic consumer_session_timeout_ms: i32 = broker.group_consumer_session_timeout_ms,
         "consumer.session.timeout.ms", within(1, i32::MAX),
@@ -132,13 +131,11 @@ settings! {
 
 impl GroupSettings {
     /// Returns the settings in force for `group`.
-    #[doc(hidden)]
     pub fn of(broker: &BrokerConfig, image: &ClusterImage, group: &str) -> Self {
         Self::resolve(broker, &Self::overrides(image, group))
     }
 
     /// Clamps each override, because the broker's bounds may have changed since it was set.
-    #[doc(hidden)]
     pub fn resolve(broker: &BrokerConfig, overrides: &Overrides) -> Self {
         let mut settings = Self::defaults(broker);
         for (key, value) in overrides {
@@ -150,19 +147,16 @@ impl GroupSettings {
     }
 
     /// Returns why a setting has no effect, if it has none.
-    #[doc(hidden)]
     pub fn warning(key: &str) -> Option<&'static str> {
         (key == "streams.num.warmup.replicas").then_some(super::other_keys::NO_WARMUP)
     }
 
     /// Returns the groups that override a setting.
-    #[doc(hidden)]
     pub fn configured_groups(image: &ClusterImage) -> impl Iterator<Item = &str> {
         image.records(RecordKind::GROUP_CONFIGS).filter_map(|(key, _)| str::from_utf8(key).ok())
     }
 
     /// Returns what was set for `group`.
-    #[doc(hidden)]
     pub fn overrides(image: &ClusterImage, group: &str) -> Overrides {
         let record = image.record(RecordKind::GROUP_CONFIGS, group.as_bytes());
         let record = record.filter(|record| record.version == RECORD_VERSION);
@@ -170,7 +164,6 @@ impl GroupSettings {
     }
 
     /// Returns the change that stores `overrides`. It fails if the record is not as in `image`.
-    #[doc(hidden)]
     pub fn change(image: &ClusterImage, group: &str, overrides: &Overrides) -> RecordChange {
         let (kind, key) = (RecordKind::GROUP_CONFIGS, group.as_bytes());
         let change = if overrides.is_empty() {
@@ -183,7 +176,6 @@ impl GroupSettings {
     }
 
     /// Checks a value that an administrator sets.
-    #[doc(hidden)]
     pub fn check(broker: &BrokerConfig, key: &str, value: &str) -> Result<(), String> {
         let invalid = |problem| format!("Invalid value {value} for configuration {key}: {problem}");
         match Self::defaults(broker).set(key, value) {
@@ -206,7 +198,6 @@ impl GroupSettings {
     }
 
     /// Returns the group types whose sessions would expire between two heartbeats.
-    #[doc(hidden)]
     pub fn short_sessions(&self) -> impl Iterator<Item = &'static str> + use<> {
         let all = [
             ("consumer", self.consumer_session_timeout_ms, self.consumer_heartbeat_interval_ms),

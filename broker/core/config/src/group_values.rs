@@ -42,7 +42,6 @@ impl Value for Words {
 
 /// Where a share group starts in a partition that it has no state for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum OffsetReset {
     /// At the end.
     Latest,

@@ -89,13 +89,11 @@ impl BrokerConfig {
     }
 
     /// Whether the listener `name` is one of `controller.listener.names`.
-    #[doc(hidden)]
     pub fn is_controller_listener(&self, name: &str) -> bool {
         self.controller_listeners().any(|controller| controller.eq_ignore_ascii_case(name))
     }
 
     /// Returns the listeners that nodes dial: those of controllers, then the inter-broker one.
-    #[doc(hidden)]
     pub fn node_listeners(&self) -> Vec<String> {
         let controllers = self.controller_listeners().map(str::to_ascii_uppercase);
         controllers.chain(self.is_broker().then(|| self.inter_broker_listener())).collect()
@@ -103,7 +101,6 @@ impl BrokerConfig {
 
     /// Whether `listener` is one of the controllers', or an inter-broker listener that leaves
     /// clients another one.
-    #[doc(hidden)]
     pub fn is_reserved_for_nodes(&self, listener: &str) -> bool {
         let served = self.served_listeners();
         let mut others = served.iter().filter(|it| it.endpoint.name != listener);
@@ -112,7 +109,6 @@ impl BrokerConfig {
     }
 
     /// Whether Raft may dial `listener`. Once all controller listeners are secured, only those.
-    #[doc(hidden)]
     pub fn carries_raft(&self, listener: &str) -> bool {
         self.is_controller_listener(listener)
             || self.controller_listeners().next().is_none()
@@ -127,7 +123,6 @@ impl BrokerConfig {
 
     /// Whether other nodes must reach `listener` before this node can serve: it is the way to this
     /// node's vote. All other listeners stay closed until then, as in Kafka.
-    #[doc(hidden)]
     pub fn opens_before_serving(&self, listener: &str) -> bool {
         let served = self.served_listeners();
         let Some(own) = served.iter().find(|it| it.endpoint.name == listener) else { return false };
@@ -150,7 +145,6 @@ impl BrokerConfig {
 
     /// Whether this node accepts Raft on `listener`. The log holds credentials, so a secured node
     /// does so only where it has to, and a firewall on that port suffices.
-    #[doc(hidden)]
     pub fn accepts_raft(&self, listener: &str) -> bool {
         if !self.has_secured_listener() || self.controller_listeners().next().is_none() {
             return true;
@@ -163,7 +157,6 @@ impl BrokerConfig {
 
     /// Whether another node's `listener` may be dialed without TLS or SASL. A node whose own
     /// traffic is secured does not guess so for a name that it does not serve.
-    #[doc(hidden)]
     pub fn may_dial_in_plaintext(&self, listener: &str) -> bool {
         let is_open = |name: &str| !self.security_protocol(name).is_secured();
         let is_served = self.listeners.0.iter().any(|own| own.name == listener);

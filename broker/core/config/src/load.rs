@@ -29,15 +29,6 @@ pub struct Loaded {
 }
 
 impl Loaded {
-    /// Applies the security options in the value of `KAFKA_OPTS`, and warns about the others.
-    /// Settings take precedence.
-    ///
-    /// # Errors
-    /// A node with a secured listener is asked to check for revoked certificates.
-    pub fn take_java_options(&mut self, options: &str) -> Result<(), ConfigError> {
-        self.apply_java_options(&JavaOptions::default().with(JavaOptions::VARIABLE, options))
-    }
-
     /// Like [`Loaded::take_java_options`], for the options of any variables.
     ///
     /// # Errors

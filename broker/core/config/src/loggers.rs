@@ -19,11 +19,9 @@ pub struct LogFilter {
 }
 
 /// The logger of all that no other one covers.
-#[doc(hidden)]
 pub const ROOT: &str = "root";
 
 /// All loggers: the crates that have something to say.
-#[doc(hidden)]
 pub const LOGGERS: &[&str] = &[
     "glommio",
     "openraft",
@@ -52,7 +50,6 @@ const LEVELS: &[(&str, &str)] = &[
 ];
 
 /// Returns our name of one of Kafka's levels.
-#[doc(hidden)]
 pub fn own_level(level: &str) -> Option<&'static str> {
     LEVELS.iter().find(|(kafkas, _)| *kafkas == level).map(|(_, own)| *own)
 }
@@ -63,7 +60,6 @@ fn split(directive: &str) -> (&str, &str) {
 }
 
 /// Returns Kafka's name of the level that `filter` gives a logger.
-#[doc(hidden)]
 pub fn level(filter: &str, logger: &str) -> &'static str {
     // The longest directive that the logger's name begins with counts.
     let length = |own: &str| if own == ROOT { 0 } else { own.len() };
@@ -74,7 +70,6 @@ pub fn level(filter: &str, logger: &str) -> &'static str {
 }
 
 /// Returns the filter with another level for a logger; `None`: that of the root.
-#[doc(hidden)]
 pub fn with_level(filter: &str, logger: &str, level: Option<&str>) -> String {
     let others = filter.split(',').filter(|directive| split(directive).0 != logger);
     let own = level.map(|level| match logger {

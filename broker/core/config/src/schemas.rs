@@ -32,7 +32,6 @@ const PACKAGE: &str = "io.confluent.kafka.serializers.subject.";
 
 /// Under which subject a topic's schemas are registered.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum SubjectStrategy {
     /// `TOPIC-key` or `TOPIC-value`.
     TopicName,

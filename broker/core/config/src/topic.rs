@@ -241,7 +241,6 @@ impl TopicConfig {
     }
 
     /// Returns why a valid value has no effect, if it has none.
-    #[doc(hidden)]
     pub fn warning(key: &str, value: &str) -> Option<&'static str> {
         let is_on = value.trim().eq_ignore_ascii_case("true");
         (key == "preallocate" && is_on).then_some(NOT_PREALLOCATED)

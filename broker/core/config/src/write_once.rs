@@ -35,7 +35,6 @@ named_values!(SegmentWriter, WRITERS, "must be adaptive, direct or cached");
 /// The value of `ringlane.journal.bypass.drive`: whether a drive syncs a segment so fast that busy
 /// partitions need no journal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum DriveSpeed {
     /// It is measured at startup.
     Auto,

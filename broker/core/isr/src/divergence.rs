@@ -7,7 +7,6 @@ use crate::incomplete_copy::IncompleteCopy;
 
 /// What two replicas compare of their logs.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct LogSummary {
     /// The log start offset.
     pub start: Offset,

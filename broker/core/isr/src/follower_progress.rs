@@ -25,7 +25,6 @@ pub struct Subscriber {
 
 /// What a follower has persisted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Ack {
     /// It has every record before this offset.
     pub end: Offset,

@@ -19,7 +19,6 @@ pub use quorum::{Check, CommitRule};
 
 /// An ISR that the leader proposes: each member with its broker epoch.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct WantedIsr {
     /// The state that it replaces. The controller rejects it in any other.
     pub partition_epoch: i32,

@@ -4,7 +4,6 @@ use ringlane_wire::ErrorCode;
 
 /// No message contains a credential.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum Error {
     /// The operator asked for something impossible.
     #[error("{0}")]

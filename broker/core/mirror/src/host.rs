@@ -215,7 +215,6 @@ pub struct Acl {
 
 /// An ACL that a mirror creates or deletes.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct AclChange {
     /// The ACL.
     pub acl: Acl,

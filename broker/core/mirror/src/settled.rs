@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 
 /// The call. Its response has one element for each partition.
 #[derive(Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct DescribeSettled {
     /// The share group.
     pub group: String,
@@ -30,7 +29,6 @@ impl Call for DescribeSettled {
 
 /// What a share group has settled in one partition.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Settled {
     /// Every record before this offset.
     pub start: i64,

@@ -26,7 +26,6 @@ pub enum Cause {
 
 /// Like [`Cause`], with the causes that Kafka does not have.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum Reason {
     /// A member rejected it.
     Rejected,
@@ -57,7 +56,6 @@ impl Reason {
 
 /// Like [`DeadRange`], for any [`Reason`].
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct GivenUp {
     /// Their offsets.
     pub offsets: Range<Offset>,

@@ -34,7 +34,6 @@ calls! {
 /// [`DescribeHealth`] with an argument, which a broker of an older release ignores.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct DescribeTopicHealth {
     /// Counts only this topic, and asks for [`Health::replica_cores`].
     pub topic: Option<String>,
@@ -48,7 +47,6 @@ impl Call for DescribeTopicHealth {
 /// The state of the cluster.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Health {
     /// The cluster's id.
     pub cluster_id: String,
@@ -73,7 +71,6 @@ pub struct Health {
 /// What is wrong with a partition, the worst first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Fault {
     /// It has no leader.
     Offline,
@@ -86,7 +83,6 @@ pub enum Fault {
 /// A registered broker.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Broker {
     /// Its `node.id`.
     pub id: i32,
@@ -107,7 +103,6 @@ pub struct Broker {
 /// A broker's counters since its startup. Two samples give rates.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Sample {
     /// Its monotonic clock.
     pub time_us: u64,
@@ -134,7 +129,6 @@ pub struct Sample {
 /// The counters of a shard.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Core {
     /// The CPU time of its thread.
     pub cpu_us: u64,

@@ -8,7 +8,6 @@ use serde_json::Value;
 
 /// The sender of a request.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Caller {
     /// As in ACLs: `User:alice`.
     pub principal: String,

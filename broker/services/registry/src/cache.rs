@@ -17,7 +17,6 @@ const ENTRY_BYTES: usize = 1 << 10;
 
 /// A schema of a registry.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Compiled {
     /// The schema.
     pub schema: Arc<Schema>,
@@ -29,7 +28,6 @@ pub struct Compiled {
 
 /// Why a key has no schema, although the registry has responded.
 #[derive(Clone, Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum Unusable {
     /// The registry does not have it.
     #[error("{0}")]

@@ -24,7 +24,6 @@ pub const CONTENT_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 
 /// Why a call failed.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum Error {
     /// No response arrived.
     #[error("the schema registry at {url}: {source}")]
@@ -66,7 +65,6 @@ impl Error {
 
 /// A schema with the texts of all that it refers to. That of an id never changes, so cache it.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Resolved {
     /// Its id, unless it was found by its GUID.
     pub id: Option<i32>,
@@ -189,7 +187,6 @@ impl Client {
     }
 
     /// Runs `check` before each call, which fails with its error.
-    #[doc(hidden)]
     pub fn with_precondition(self, check: Precondition) -> Self {
         Self { precondition: Some(check), ..self }
     }

@@ -5,7 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use ringlane_reactor::{Reactor, Semaphore};
-use ringlane_schemas::{Policy, Reference, Schema, check_compatibility_with};
+use ringlane_schemas::{Policy, Reference, Schema, check_compatibility};
 
 use crate::error::{Error, Result, UNAVAILABLE};
 use crate::model::{Content, Definition, Level, NormalForm};
@@ -83,7 +83,7 @@ pub(crate) fn check(
     let mut messages = Vec::new();
     for (_, reader, writer, summary) in directions.into_iter().filter(|it| it.0) {
         let reasons =
-            check_compatibility_with(reader, writer, policy).into_iter().take(MESSAGES_MAX);
+            check_compatibility(reader, writer, policy).into_iter().take(MESSAGES_MAX);
         messages.extend(reasons.map(|reason| format!("{reason} ({level}: {summary})")));
     }
     messages

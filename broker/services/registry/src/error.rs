@@ -5,7 +5,6 @@ use std::fmt::Display;
 /// An error response.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("{message}")]
-#[non_exhaustive]
 pub struct Error {
     /// The `error_code`. Its first three digits are the HTTP status.
     pub code: u32,

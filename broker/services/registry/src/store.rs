@@ -63,7 +63,6 @@ struct Rounds {
 }
 
 /// What a store reports as metrics.
-#[non_exhaustive]
 pub struct Statistics {
     /// Subjects, soft-deleted ones included.
     pub subjects: usize,

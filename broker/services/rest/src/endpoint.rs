@@ -34,7 +34,6 @@ pub struct Endpoint {
 
 /// Why an endpoint cannot be created or rotated.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum InvalidEndpoint {
     /// The name does not fit into a URL.
     #[error(

@@ -17,7 +17,6 @@ use crate::endpoint::Endpoint;
 
 /// The sender of a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Identity {
     /// As in ACLs: `User:alice`.
     pub principal: String,
@@ -89,7 +88,6 @@ pub trait Host {
 }
 
 /// The settings of a proxy.
-#[non_exhaustive]
 pub struct Config {
     /// This broker's `node.id`.
     pub broker_id: i32,

@@ -45,7 +45,6 @@ pub struct Proxy {
 
 /// What a proxy holds and has done.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Statistics {
     /// Responses by status.
     pub responses: BTreeMap<u16, u64>,

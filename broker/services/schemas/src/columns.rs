@@ -67,7 +67,6 @@ pub enum ColumnType {
 
 /// How a schema's types become columns. A table keeps the mapping that it began with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Mapping {
     /// That of release 0.5.
     First,
@@ -78,7 +77,6 @@ pub enum Mapping {
 
 /// A part of a struct.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Column {
     /// Its name in the schema.
     pub name: String,

@@ -17,7 +17,6 @@ const REASON_STEPS: usize = 8;
 
 /// Confluent's `compatibilityPolicy`. It affects only JSON Schema.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Policy {
     /// The reader must accept the properties that the writer's content model allows.
     #[default]
@@ -29,7 +28,6 @@ pub enum Policy {
 
 /// One reason why a reader cannot read a writer's data. `Display` gives an entry of `messages`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Incompatibility {
     /// Confluent's name of the cause, such as `TYPE_MISMATCH`.
     pub kind: &'static str,

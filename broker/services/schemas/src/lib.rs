@@ -37,7 +37,7 @@ pub use limits::{MAX_PAYLOAD_BYTES, MAX_REFERENCES, MAX_SCHEMA_BYTES};
 pub use protobuf::Numbering;
 pub use reference::Reference;
 pub use row_reader::RowReader;
-pub use schema::{Schema, SchemaType, check_compatibility, check_compatibility_with};
+pub use schema::{Schema, SchemaType, check_compatibility};
 
 #[cfg(test)]
 mod tests;

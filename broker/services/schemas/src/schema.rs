@@ -273,12 +273,7 @@ impl Schema {
 
 /// Why `reader` cannot read what was written with `writer`; empty if it can. BACKWARD checks
 /// `(new, old)`, FORWARD `(old, new)`. Schemas of different types are incompatible.
-pub fn check_compatibility(reader: &Schema, writer: &Schema) -> Vec<Incompatibility> {
-    check_compatibility_with(reader, writer, Policy::Strict)
-}
-
-/// Like [`check_compatibility`], under `policy`.
-pub fn check_compatibility_with(
+pub fn check_compatibility(
     reader: &Schema,
     writer: &Schema,
     policy: Policy,

@@ -20,7 +20,6 @@ pub type PasswordStamp = Rc<dyn Fn(&str) -> Vec<u8>>;
 
 /// The listener through which a service acts.
 #[derive(Clone)]
-#[non_exhaustive]
 pub struct Cluster {
     /// The shard that the service runs on.
     pub reactor: Reactor,
@@ -43,7 +42,6 @@ pub struct Cluster {
 
 /// What a caller logs in with. It has no `Debug`, to stay out of logs.
 #[derive(Clone)]
-#[non_exhaustive]
 pub enum Credentials {
     /// For a listener without SASL.
     Anonymous,
@@ -55,7 +53,6 @@ pub enum Credentials {
 
 /// Why a caller has no client.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum LoginError {
     /// The request has no credentials, or its session has ended.
     #[error("Log in first.")]

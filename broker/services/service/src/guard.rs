@@ -16,7 +16,6 @@ pub struct Guard {
 
 /// Why a request gets 403.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum Rejection {
     /// The Host header is missing or names an unknown host.
     #[error("This host name is not allowed. Add it to ringlane.http.allowed.hosts.")]

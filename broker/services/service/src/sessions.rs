@@ -70,7 +70,6 @@ struct Entry {
 }
 
 /// The caller of a request.
-#[non_exhaustive]
 pub struct Session {
     /// The name that came with a password, or the subject of a token.
     pub user: Option<String>,

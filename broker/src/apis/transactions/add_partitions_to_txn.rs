@@ -4,7 +4,7 @@
 use std::rc::Rc;
 
 use ringlane_batch::PartitionIndex;
-use ringlane_reactor::Priority;
+use ringlane_reactor::Queue;
 use ringlane_sorted::SortedSet;
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::add_partitions_to_txn::{
@@ -38,7 +38,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
     if is_from_broker {
         // A broker sends the requests of many producers over one connection, which polls only its
         // oldest response. As tasks, their writes to the transaction log overlap.
-        return Ok(Started::Waiting(Box::pin(reactor.spawn_with(Priority::current(), work))));
+        return Ok(Started::Waiting(Box::pin(reactor.spawn(Queue::current(), work))));
     }
     Ok(Started::Waiting(Box::pin(work)))
 }

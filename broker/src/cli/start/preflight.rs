@@ -17,7 +17,7 @@ const ROOT: u32 = 0;
 const PACKAGED: (&str, &str) = ("ringlane", "/etc/ringlane");
 
 pub(super) fn run(start: &Start) -> Result<(), Failure> {
-    if start.settings_only || is_hook_of_older_chart() {
+    if start.settings_only {
         check_settings(&start.load()?)?;
         return print_line("the settings are valid");
     }
@@ -46,12 +46,6 @@ pub(super) fn run(start: &Start) -> Result<(), Failure> {
     let hint =
         format!("this was checked as the user {account}; use --user to check as another user");
     check_node(start, shards, account).map_err(|failure| failure.and(&hint))
-}
-
-/// The hook of the chart 0.5.0 runs a newer image in a pod that has no volumes. Only its Jobs have
-/// both of these variables.
-fn is_hook_of_older_chart() -> bool {
-    ["STATEFUL_SET", "POD_DOMAIN"].iter().all(|name| std::env::var_os(name).is_some())
 }
 
 /// Returns the user who runs the node, unless all signs point to root.

@@ -1,7 +1,5 @@
 //! The administrative commands of the `ringlane` binary. No record passes through them, so they
 //! are compiled without optimisation, beside the broker.
-//!
-//! Only the binary uses this crate. It has no stable API.
 
 mod acl;
 mod broker;
@@ -17,12 +15,9 @@ mod kafka_tool;
 mod linked;
 mod loss;
 mod mirror;
-#[doc(hidden)]
 pub mod owner;
-#[doc(hidden)]
 pub mod position;
 mod profile;
-#[doc(hidden)]
 pub mod progress;
 mod question;
 mod quota;
@@ -30,12 +25,10 @@ mod remote;
 mod rows;
 mod schema;
 mod security;
-#[doc(hidden)]
 pub mod selection;
 mod token;
 mod top;
 mod topic;
-#[doc(hidden)]
 pub mod topic_name;
 mod transaction;
 mod tune;
@@ -57,7 +50,6 @@ pub use mirror::Mirror;
 pub use profile::Profile;
 pub use quota::Quota;
 pub use remote::Remote;
-#[doc(hidden)]
 pub use ringlane_command::{
     amounts, connect, escape, failure, hint, input, key_value, output, registry,
 };

@@ -17,7 +17,6 @@ pub type Rejection<'a> = Pin<Box<dyn Future<Output = Option<io::Error>> + 'a>>;
 
 /// What a node's settings say of its identity and its directories.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct NodeSettings {
     /// `node.id`.
     pub node_id: i32,

@@ -24,7 +24,6 @@ const STORE_SETTINGS: [(&str, &str); 10] = [
 
 /// Whatever the error, loading resumes from the offsets in the table.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum Error {
     /// A server is down or slow. A later attempt may succeed.
     #[error("{0}")]

@@ -176,7 +176,6 @@ impl Sweep {
 
 /// A table as a reader finds it.
 #[derive(Default)]
-#[non_exhaustive]
 pub struct Contents {
     /// The Parquet files of its current snapshot.
     pub data_files: Vec<Bytes>,

@@ -27,7 +27,6 @@ const CLAIMS_MAX: usize = 256;
 
 /// A process that has used the `node.id` of a node that was running.
 #[derive(Archive, Serialize, Deserialize, Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Claimant {
     /// The `node.id`.
     pub node: i32,

@@ -13,7 +13,6 @@ use crate::image::ClusterImage;
 
 /// The files of a controller that does not run.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct MetadataOnDisk {
     /// As [`image_on_disk`] returns it.
     pub committed: ClusterImage,

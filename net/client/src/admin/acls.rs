@@ -19,7 +19,6 @@ const SUBJECT: &str = "the ACLs";
 
 /// An ACL with the protocol's codes. Unlike [`Acl`], it can hold those of a later Kafka.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct AclBinding {
     /// Such as `User:alice`.
     pub principal: String,

@@ -14,7 +14,6 @@ use crate::users::{Dependents, DescribeUser, RotatePassword, Salt, UserInfo};
 
 /// What a cluster reveals of a credential.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-#[non_exhaustive]
 pub struct ScramCredential {
     /// The user's name.
     pub user: String,

@@ -16,7 +16,6 @@ use crate::offsets::no_leader;
 
 /// Consecutive batches of a partition. They can be decoded on another thread.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Extent {
     /// The offsets that the response covers. They may start before the requested one, and are empty
     /// if no batch came.

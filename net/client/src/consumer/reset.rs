@@ -5,7 +5,6 @@ use std::rc::Rc;
 
 /// A position that could not be kept. Its text is a sentence for a person.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct PositionReset {
     /// The topic.
     pub topic: Rc<str>,
@@ -17,7 +16,6 @@ pub struct PositionReset {
 
 /// Why a position could not be kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum ResetCause {
     /// The topic has another id (KIP-516), and is read from its start.
     TopicRecreated,

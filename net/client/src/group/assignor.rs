@@ -7,7 +7,6 @@ pub(super) type Assignment = BTreeMap<String, BTreeMap<String, Vec<i32>>>;
 
 /// How a group's leader divides partitions among the members, in the order of their ids.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum Assignor {
     /// Of each topic, members get consecutive partitions, and the first ones get the remainder.
     Range,

@@ -24,7 +24,6 @@ pub(crate) type Offsets = BTreeMap<(String, i32), i64>;
 
 /// Where a group goes on in one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct CommittedOffset {
     /// The topic.
     pub topic: String,

@@ -10,7 +10,6 @@ use crate::error::Error;
 
 /// What a member reads.
 #[derive(Clone)]
-#[non_exhaustive]
 pub enum Subscription {
     /// Its share of these topics.
     Topics(Vec<String>),

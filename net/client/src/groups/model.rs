@@ -9,7 +9,6 @@ use serde::Serialize;
 /// The protocol that a group's members use.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum GroupType {
     /// JoinGroup and SyncGroup. Also a group that only stores offsets.
     #[default]
@@ -53,7 +52,6 @@ impl FromStr for GroupType {
 
 /// A group in a list.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-#[non_exhaustive]
 pub struct Summary {
     /// The group id.
     pub id: String,
@@ -68,7 +66,6 @@ pub struct Summary {
 
 /// A group with its members.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-#[non_exhaustive]
 pub struct Group {
     /// The group id.
     pub id: String,
@@ -87,7 +84,6 @@ pub struct Group {
 
 /// A member of a group.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
-#[non_exhaustive]
 pub struct Member {
     /// The member id.
     pub id: String,
@@ -111,7 +107,6 @@ pub struct Member {
 
 /// How far a group is in one partition.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
-#[non_exhaustive]
 pub struct Progress {
     /// The topic.
     pub topic: String,

@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 /// The state of a mirror.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum MirrorState {
     /// It follows its source.
     #[default]
@@ -21,7 +20,6 @@ pub enum MirrorState {
 /// The state of a topic that a mirror selects.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum TopicState {
     /// It is a read-only copy.
     #[default]
@@ -36,7 +34,6 @@ pub enum TopicState {
 
 /// One mirror.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct MirrorStatus {
     /// Its name.
     pub name: String,
@@ -65,7 +62,6 @@ pub struct MirrorStatus {
 
 /// One topic of a mirror.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct TopicStatus {
     /// Its name in this cluster.
     pub name: String,
@@ -83,7 +79,6 @@ pub struct TopicStatus {
 
 /// One partition of a mirror topic.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct PartitionStatus {
     /// Its index.
     pub partition: i32,
@@ -101,7 +96,6 @@ pub struct PartitionStatus {
 
 /// The result of a check.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Checked {
     /// The id of the source cluster.
     pub source_cluster_id: String,
@@ -140,7 +134,6 @@ pub enum Severity {
 
 /// The progress or the result of a promotion.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Promotion {
     /// Whether the topics take writes.
     pub is_done: bool,
@@ -154,7 +147,6 @@ pub struct Promotion {
 
 /// One partition of a promotion.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct PromotedPartition {
     /// The name of the copy.
     pub topic: String,
@@ -170,7 +162,6 @@ pub struct PromotedPartition {
 
 /// The comparison of one partition's committed records with its source's.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Audit {
     /// The name of the copy.
     pub topic: String,
@@ -194,7 +185,6 @@ pub struct Audit {
 
 /// The comparison of a mirror's groups with the source's.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct GroupAudit {
     /// The first differences, a sentence each.
     pub differences: Vec<String>,

@@ -15,7 +15,7 @@ use crate::file::File;
 use crate::linux::truncation_step;
 use crate::metadata::OpenOptions;
 use crate::scheduler::BackgroundWork;
-use crate::shard::Queue;
+use crate::Queue;
 use crate::side::Side;
 
 /// Simulated segments have a few pages.

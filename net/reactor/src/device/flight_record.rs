@@ -23,7 +23,6 @@ const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Where most of the time of a slow commit went.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum SlowCause {
     /// The block device had requests in flight.
     Device,

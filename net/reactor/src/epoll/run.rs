@@ -15,7 +15,7 @@ use super::shard::set_local;
 use super::shares::begin_rounds;
 use super::threads::{STACK_BYTES, THREADS_MAX, WorkerCpus, worker_name};
 use crate::threads::{End, Stop, place_thread, run_threads};
-use crate::{Priority, ShardConfig, ShardId};
+use crate::{Queue, ShardConfig, ShardId};
 
 /// How long an ending shard waits for the threads that wait for a disk.
 const WIND_UP_MAX: Duration = Duration::from_secs(5);
@@ -68,7 +68,7 @@ where
             result.set(Some(main.await));
             of.stop();
         };
-        shard.spawn(Priority::CLIENT, "main", Box::pin(main)).detach();
+        shard.spawn(Queue::Client, "main", Box::pin(main)).detach();
         shard.stopped().await;
     });
     // Waits for the threads, then drops the tasks that are left: nothing that a thread uses goes before it.

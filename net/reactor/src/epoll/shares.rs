@@ -9,7 +9,6 @@ use std::rc::Rc;
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
-use crate::Priority;
 
 /// What one share allows in a round.
 const SHARE_TIME: Duration = Duration::from_nanos(500);
@@ -20,10 +19,10 @@ const CHARGE_MAX: Duration = Duration::from_millis(4);
 /// A task's place among those that wait. It is set when the task may run.
 pub(super) type Place = Rc<Cell<bool>>;
 
-/// Indexed by [`Priority::index`].
+/// Indexed by [`Queue::index`].
 #[derive(Default)]
 pub(super) struct Shares {
-    accounts: [Account; Priority::ALL.len()],
+    accounts: [Account; Queue::ALL.len()],
     /// A task has run in this round.
     has_run: Cell<bool>,
     /// Since the sockets were polled, a task has run whose priority has time left.
@@ -40,14 +39,14 @@ struct Account {
 }
 
 fn allowance(index: usize) -> Duration {
-    SHARE_TIME * Priority::ALL[index].2
+    SHARE_TIME * Queue::ALL[index].2
 }
 
 impl Shares {
     /// Returns whether a task may run now. One that may not is woken when it may.
     pub(super) fn admit(
         &self,
-        priority: Priority,
+        priority: Queue,
         place: &mut Option<Place>,
         waker: &Waker,
     ) -> bool {
@@ -67,7 +66,7 @@ impl Shares {
     }
 
     /// Counts the time that a task ran.
-    pub(super) fn count(&self, priority: Priority, took: Duration) {
+    pub(super) fn count(&self, priority: Queue, took: Duration) {
         let spent = &self.accounts[priority.index()].spent;
         spent.set(spent.get() + took.min(CHARGE_MAX));
         self.has_run.set(true);
@@ -130,9 +129,9 @@ mod tests {
     use super::*;
     use crate::Queue;
 
-    const BACKGROUND: Priority = Priority::Of(Queue::Background);
+    const BACKGROUND: Queue = Queue::Background;
 
-    fn admitted(shares: &Shares, priority: Priority, place: &mut Option<Place>) -> bool {
+    fn admitted(shares: &Shares, priority: Queue, place: &mut Option<Place>) -> bool {
         shares.admit(priority, place, Waker::noop())
     }
 
@@ -144,8 +143,8 @@ mod tests {
         shares.count(BACKGROUND, millisecond);
         for _ in 0..20 {
             assert!(!tasks[..2].iter_mut().any(|task| admitted(&shares, BACKGROUND, task)));
-            assert!(admitted(&shares, Priority::CLIENT, &mut None));
-            shares.count(Priority::CLIENT, millisecond / 2);
+            assert!(admitted(&shares, Queue::Client, &mut None));
+            shares.count(Queue::Client, millisecond / 2);
             shares.begin_round();
         }
         assert!(!admitted(&shares, BACKGROUND, &mut tasks[2]), "nobody overtakes");

@@ -11,7 +11,7 @@ use tokio::task::{JoinHandle, spawn_local};
 
 use super::Shard;
 use super::shares::Place;
-use crate::Priority;
+use crate::Queue;
 use crate::linux::thread_cpu_time;
 
 pub(super) type Body = Pin<Box<dyn Future<Output = ()>>>;
@@ -19,7 +19,7 @@ pub(super) type Body = Pin<Box<dyn Future<Output = ()>>>;
 impl Shard {
     pub(crate) fn spawn(
         self: &Rc<Self>,
-        priority: Priority,
+        priority: Queue,
         name: &'static str,
         body: Body,
     ) -> TaskHandle {
@@ -32,7 +32,7 @@ impl Shard {
 struct Shell {
     shard: Rc<Shard>,
     name: &'static str,
-    priority: Priority,
+    priority: Queue,
     place: Option<Place>,
     /// None after its end.
     body: Option<Body>,

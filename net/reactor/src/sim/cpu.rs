@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::{Instant, Priority, ShardId};
+use crate::{Instant, Queue, ShardId};
 
 #[derive(Default)]
 pub(super) struct Cpu {
@@ -28,7 +28,7 @@ impl Cpu {
     pub(super) fn behind_crowd(
         &self,
         shard: ShardId,
-        priority: Priority,
+        priority: Queue,
         now: Instant,
     ) -> Option<Instant> {
         self.crowds.get(&(shard, priority.index())).filter(|it| !it.is_zero()).map(|it| now + *it)

@@ -30,8 +30,6 @@ pub(super) struct Host {
     pub(super) shard_count: u16,
     pub(super) cpu: Cpu,
     pub(super) disk: Disk,
-    /// What each process assumes of the disk, in bytes a second.
-    pub(super) assumed_bandwidth: Option<u64>,
     pub(super) wall_clock: WallClock,
     pub(super) process: Option<Process>,
     /// Without power nothing answers, not even with a refusal.
@@ -72,7 +70,6 @@ impl Host {
             shard_count,
             cpu: Cpu::default(),
             disk,
-            assumed_bandwidth: None,
             wall_clock,
             process: None,
             powered: true,

@@ -13,7 +13,7 @@ use std::task::Waker;
 use super::host::HostId;
 use super::shard::Shard;
 use super::task::TaskWaker;
-use crate::{Priority, Rng};
+use crate::{Queue, Rng};
 
 /// Never used twice in a simulation.
 pub(super) type TaskId = u64;
@@ -66,7 +66,7 @@ pub(super) struct Slot {
     pub(super) future: Option<Body>,
     pub(super) waker: Waker,
     flag: Arc<TaskWaker>,
-    priority: Priority,
+    priority: Queue,
     /// It is ready, and waits or has waited for the CPU of a slow host.
     has_turn: bool,
 }
@@ -95,7 +95,7 @@ impl Scheduler {
     }
 
     /// Adds a task, ready to run.
-    pub(super) fn add(&self, shard: Rc<Shard>, priority: Priority, future: Body) -> TaskId {
+    pub(super) fn add(&self, shard: Rc<Shard>, priority: Queue, future: Body) -> TaskId {
         let task = self.next_task.get();
         self.next_task.set(task + 1);
         let flag = Arc::new(TaskWaker {
@@ -137,8 +137,8 @@ impl Scheduler {
     /// A task that `must_wait` for the CPU is not ready until [`Scheduler::give_turn`].
     pub(super) fn start_step(
         &self,
-        must_wait: impl Fn(TaskId, &Shard, Priority) -> bool,
-    ) -> Option<(TaskId, Rc<Shard>, Priority, Waker, Body)> {
+        must_wait: impl Fn(TaskId, &Shard, Queue) -> bool,
+    ) -> Option<(TaskId, Rc<Shard>, Queue, Waker, Body)> {
         loop {
             let mut ready = self.ready();
             let task = ready.take(&mut self.rng.borrow_mut())?;
@@ -167,7 +167,7 @@ impl Scheduler {
     }
 
     /// The polled task waits.
-    pub(super) fn put_back(&self, task: TaskId, priority: Priority, future: Body) {
+    pub(super) fn put_back(&self, task: TaskId, priority: Queue, future: Body) {
         self.ready().running = None;
         let mut tasks = self.tasks.borrow_mut();
         let slot = tasks.get_mut(&task).expect("a task is removed between steps only");

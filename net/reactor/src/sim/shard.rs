@@ -18,7 +18,7 @@ use super::time::Sleep;
 use super::world::World;
 use crate::clock_steps::ClockSteps;
 use crate::scheduler::Scheduler;
-use crate::{Instant, Priority, Rng, ShardId};
+use crate::{Instant, Queue, Rng, ShardId};
 
 /// One shard of one run of a host's process.
 pub(crate) struct Shard {
@@ -123,7 +123,7 @@ impl Shard {
     /// The seed chooses which of the ready tasks runs. Priorities count only on a crowded shard.
     pub(crate) fn spawn(
         self: &Rc<Self>,
-        priority: Priority,
+        priority: Queue,
         body: Pin<Box<dyn Future<Output = ()>>>,
     ) -> TaskHandle {
         let task = self.world.scheduler.add(self.clone(), priority, body);
@@ -138,15 +138,9 @@ impl Shard {
     }
 
     pub(crate) fn scheduler(&self, directory: &Path) -> Arc<Scheduler> {
-        self.world.with_host(self.host, |host| {
-            let scheduler: Arc<Scheduler> = match host.process_of(self) {
-                Some(process) => process.schedulers.entry(directory.into()).or_default().clone(),
-                None => Arc::default(),
-            };
-            if let Some(bytes_per_second) = host.assumed_bandwidth {
-                scheduler.lock().estimate.assume(bytes_per_second as f64);
-            }
-            scheduler
+        self.world.with_host(self.host, |host| match host.process_of(self) {
+            Some(process) => process.schedulers.entry(directory.into()).or_default().clone(),
+            None => Arc::default(),
         })
     }
 

@@ -133,7 +133,7 @@ impl Simulation {
                 let result = main(own.clone()).await;
                 world.main_ended(&own, result);
             };
-            self.world.scheduler.add(shard, crate::Priority::CLIENT, Box::pin(body));
+            self.world.scheduler.add(shard, crate::Queue::Client, Box::pin(body));
         }
     }
 
@@ -221,7 +221,7 @@ impl Simulation {
             let value = main(own).await;
             *slot.borrow_mut() = Some(value);
         };
-        let task = self.world.scheduler.add(shard, crate::Priority::CLIENT, Box::pin(body));
+        let task = self.world.scheduler.add(shard, crate::Queue::Client, Box::pin(body));
         // Cancels it where the run stops before.
         let _task = TaskHandle::new(self.world.clone(), task);
         let ended = self.drive(self.options.time_limit, |simulation| {

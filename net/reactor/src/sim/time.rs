@@ -47,10 +47,6 @@ impl WallClock {
         self.offset_ms += by_ms;
     }
 
-    pub(super) fn set_faults(&mut self, faults: ClockFaults) {
-        self.faults = faults;
-    }
-
     pub(super) fn read_ms(&mut self, now: Instant) -> i64 {
         if self.rng.one_in(self.faults.jump_one_in) {
             self.offset_ms += either_way(&mut self.rng, self.faults.jump_ms_max);

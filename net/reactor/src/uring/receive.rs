@@ -22,7 +22,7 @@ use super::Shard;
 use super::buffers::{Buffers, GROUP};
 use super::ring::{Multishot, Ring, Slot};
 use super::slab::Key;
-use crate::Priority;
+use crate::Queue;
 use crate::linux::socket;
 use crate::sync::yield_now;
 
@@ -227,7 +227,7 @@ impl Receiving {
         let mut state = self.state.borrow_mut();
         // A starved stream stays with whoever has undertaken to restart it.
         if !state.starved {
-            state.serves_nodes = Priority::current().serves_nodes();
+            state.serves_nodes = Queue::current().serves_nodes();
         }
         let chunk = state.unread.pop_front();
         if let Some(chunk) = &chunk {

@@ -14,7 +14,7 @@ use super::shard::set_local;
 use super::waker::Inbox;
 use crate::requirements::MEMLOCK_REMEDY;
 use crate::threads::{End, Stop, place_thread, run_threads};
-use crate::{Priority, ShardConfig, ShardId};
+use crate::{Queue, ShardConfig, ShardId};
 
 /// glommio's own rings see no I/O of ours: the least it accepts.
 const EXECUTOR_RING_DEPTH: usize = 8;
@@ -90,7 +90,7 @@ fn start_main(
         ended.set(Some(main.await));
         of.loop_state.main_ended.set(true);
     };
-    shard.spawn(Priority::CLIENT, "main", Box::pin(main)).detach();
+    shard.spawn(Queue::Client, "main", Box::pin(main)).detach();
     result
 }
 

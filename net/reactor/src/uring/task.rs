@@ -16,14 +16,14 @@ use glommio::{Latency, Shares};
 use super::Shard;
 use super::slab::Key;
 use super::waker::TaskWaker;
-use crate::Priority;
+use crate::Queue;
 
 pub(super) type Body = Pin<Box<dyn Future<Output = ()>>>;
 
 /// What a shard knows of a task.
 pub(super) struct TaskCell {
     name: &'static str,
-    priority: Cell<Priority>,
+    priority: Cell<Queue>,
     /// None while it is being polled, and after its end.
     future: RefCell<Option<Body>>,
     cancelled: Cell<bool>,
@@ -40,9 +40,9 @@ impl TaskCell {
     }
 }
 
-/// Indexed by [`Priority::index`].
+/// Indexed by [`Queue::index`].
 #[derive(Default)]
-pub(super) struct Queues([RunQueue; Priority::ALL.len()]);
+pub(super) struct Queues([RunQueue; Queue::ALL.len()]);
 
 #[derive(Default)]
 struct RunQueue {
@@ -75,7 +75,7 @@ impl Queues {
 impl Shard {
     /// Starts the runners. Must be called once, within glommio's executor.
     pub(super) fn start_queues(self: &Rc<Self>) {
-        for (index, (_, name, shares)) in Priority::ALL.into_iter().enumerate() {
+        for (index, (_, name, shares)) in Queue::ALL.into_iter().enumerate() {
             let (executor, shares) = (glommio::executor(), Shares::Static(shares as usize));
             let handle = executor.create_task_queue(shares, Latency::NotImportant, name);
             let shard = self.clone();
@@ -105,7 +105,7 @@ impl Shard {
         Poll::Pending
     }
 
-    pub(crate) fn spawn(&self, priority: Priority, name: &'static str, body: Body) -> TaskHandle {
+    pub(crate) fn spawn(&self, priority: Queue, name: &'static str, body: Body) -> TaskHandle {
         let key = self.tasks.borrow_mut().insert_with(|key| {
             let state = Arc::new(TaskWaker::new(self.inbox.clone(), key));
             let (future, waker) = (RefCell::new(Some(body)), Waker::from(state.clone()));

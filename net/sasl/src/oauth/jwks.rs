@@ -103,7 +103,6 @@ impl Key {
 
 /// Which keys of a JWKS count, by the purpose that they declare.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-#[non_exhaustive]
 pub enum KeyUse {
     /// Those for signatures, and those that declare none.
     #[default]

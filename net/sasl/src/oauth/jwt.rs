@@ -24,7 +24,6 @@ pub struct Validator {
 
 /// What a valid token says.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Claims {
     /// The user.
     pub subject: String,

@@ -19,7 +19,6 @@ type Operation<T> = Option<Pin<Box<dyn Future<Output = io::Result<T>>>>>;
 
 /// What has passed through a connection.
 #[derive(Default)]
-#[non_exhaustive]
 pub struct Traffic {
     /// Bytes that were handed to the socket.
     pub sent: Cell<u64>,

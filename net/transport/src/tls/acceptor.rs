@@ -21,7 +21,6 @@ pub struct Acceptor {
 }
 
 /// A connection whose TLS handshake is complete.
-#[non_exhaustive]
 pub struct Accepted {
     /// The encrypted stream.
     pub stream: Stream,

@@ -4,7 +4,7 @@
 
 use std::cell::Cell;
 
-use ringlane_reactor::{Permit, Priority, Semaphore};
+use ringlane_reactor::{Permit, Queue, Semaphore};
 
 /// Enough to keep a worker busy while the shard does something else.
 const AT_ONCE: u32 = 8;
@@ -30,7 +30,7 @@ impl Turns {
     }
 
     pub(super) async fn wait(&self, ticket: u64) -> Turn<'_> {
-        self.workers[usize::from(Priority::current().serves_nodes())].acquire_ranked(ticket).await
+        self.workers[usize::from(Queue::current().serves_nodes())].acquire_ranked(ticket).await
     }
 }
 
@@ -48,9 +48,9 @@ mod tests {
         assert!(running.iter().all(Poll::is_ready));
         let [mut old, mut new] = [(); 2].map(|()| Box::pin(turns.wait(turns.ticket())));
         assert!(new.as_mut().poll(&mut cx).is_pending() && old.as_mut().poll(&mut cx).is_pending());
-        Priority::from(ringlane_reactor::Queue::Replication).adopt();
+        ringlane_reactor::Queue::Replication.adopt();
         assert!(Box::pin(turns.wait(turns.ticket())).as_mut().poll(&mut cx).is_ready(), "a node");
-        Priority::CLIENT.adopt();
+        Queue::Client.adopt();
         running.pop();
         assert!(new.as_mut().poll(&mut cx).is_pending() && old.as_mut().poll(&mut cx).is_ready());
     }

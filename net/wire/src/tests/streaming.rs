@@ -4,7 +4,7 @@ use bytes::{Bytes, BytesMut};
 
 use super::generate::{Generate, Generator};
 use super::{context, encode};
-use crate::frame::encode_response_with_errors;
+use crate::frame::encode_throttled_response;
 use crate::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, PartitionData};
 use crate::messages::produce::{
     PartitionProduceData, PartitionProduceResponse, ProduceRequest, ProduceResponse,
@@ -25,7 +25,7 @@ fn cases<M: Message + Generate>() -> impl Iterator<Item = (i16, M)> {
 
 fn frame_of(version: i16, response: &impl Message) -> (Vec<u8>, Vec<ErrorCode>) {
     let (parts, errors) =
-        encode_response_with_errors(version, 7, response, |_| Bytes::new()).expect("it encodes");
+        encode_throttled_response(version, 7, 0, response, |_| Bytes::new()).expect("it encodes");
     (parts.concat(), errors)
 }
 

@@ -178,7 +178,7 @@ fn the_record_limit_applies_to_each_record_of_a_compressed_batch() {
     // The largest record has a value of 13 bytes, and six more for its other fields.
     let check = |codec, most| {
         let batch = batch(codec);
-        validate_with_record_limit(&batch, &limits(), most, &mut Decompressor::new()).map(drop)
+        validate(&batch, &Limits { record_bytes_max: most, ..limits() }).map(drop)
     };
     assert_eq!(check(Codec::None, 1), Ok(()));
     for codec in [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd] {

@@ -57,7 +57,6 @@ const READ_AHEAD_DOWNLOADS_MAX: usize = 10;
 
 /// Where a shard caches blocks.
 #[derive(Clone, Default, Debug)]
-#[non_exhaustive]
 pub struct CacheConfig {
     /// A directory that the shards of one broker share.
     pub directory: PathBuf,

@@ -43,7 +43,6 @@ pub struct Epoch(
 
 /// A segment, or a page of entries.
 #[derive(Serialize, Deserialize, Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Entry {
     /// 0 for a segment. A page has entries of the level below its own.
     pub level: u8,
@@ -105,7 +104,6 @@ impl Entry {
 
 /// The remote state of one partition.
 #[derive(Serialize, Deserialize, Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Manifest {
     /// The id in the object's key.
     pub id: ObjectId,

@@ -12,7 +12,6 @@ const TURN_BYTES: usize = 128 << 10;
 
 /// The value of `ringlane.remote.checksum`. Downloads are verified by the bucket's own format.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
-#[non_exhaustive]
 pub enum Checksum {
     /// `x-amz-checksum-crc32c`.
     #[default]

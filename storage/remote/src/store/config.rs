@@ -14,7 +14,6 @@ use super::encryption::Encryption;
 
 /// The value of `ringlane.remote.url`.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum Location {
     /// A directory that all brokers share.
     File(PathBuf),
@@ -77,7 +76,6 @@ pub(super) fn parse_endpoint(text: &str) -> Result<Url, String> {
 
 /// Where a request names its bucket: the value of `ringlane.remote.addressing.style`.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
-#[non_exhaustive]
 pub enum Addressing {
     /// In the host name at Amazon's own endpoint, unless the name has dots. Otherwise in the path.
     #[default]
@@ -103,7 +101,6 @@ impl FromStr for Addressing {
 
 /// The settings of a store. It has no `Debug`, because it holds secrets.
 #[derive(Clone)]
-#[non_exhaustive]
 pub struct StoreConfig {
     /// Where the objects are.
     pub location: Location,

@@ -8,7 +8,6 @@ const ALGORITHM: &str = "x-amz-server-side-encryption";
 
 /// How the store is asked to encrypt objects. It has no `Debug`, because it may hold a key.
 #[derive(Clone, Default)]
-#[non_exhaustive]
 pub enum Encryption {
     /// Nothing is asked, so the bucket's default applies.
     #[default]

@@ -35,7 +35,6 @@ const DELETIONS_AT_ONCE: usize = 8;
 
 /// What one shard has asked of its store since startup.
 #[derive(Clone, Copy, Default, Debug)]
-#[non_exhaustive]
 pub struct StoreMetrics {
     /// Requests, retries included.
     pub requests: u64,

@@ -12,7 +12,6 @@ const MESSAGE_CHARS_MAX: usize = 8192;
 
 /// A part of a directory. Names are relative to it, and in order.
 #[derive(Clone, Default, Debug)]
-#[non_exhaustive]
 pub struct Listing {
     /// The objects.
     pub objects: Vec<String>,

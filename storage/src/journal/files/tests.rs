@@ -31,7 +31,7 @@ fn zeros_run_ahead_of_the_groups() {
         let config = JournalConfig { file_bytes: 64 * KIB, files: 2, group_bytes_max: 16 << 10 };
         let dir = Path::new("/journal");
         let mut files =
-            JournalFiles::open(&reactor.disk(), dir, (1, 0), &config, IoConfig::default())
+            JournalFiles::open(&reactor.disk(), dir, (1, 0), &config, IoConfig::MINIMAL)
                 .await
                 .expect("a good disk");
         assert_eq!(begin(&mut files), Some((0, 0..16)));
@@ -66,7 +66,7 @@ fn zeros_are_written_to_one_file_ahead() {
                 Path::new("/journal"),
                 (1, 0),
                 &config,
-                IoConfig::default(),
+                IoConfig::MINIMAL,
             )
             .await
         };
@@ -107,7 +107,7 @@ fn trimming_is_wanted_when_half_of_the_files_are_full() {
             let config = JournalConfig { file_bytes: 64 * KIB, files, group_bytes_max: 16 << 10 };
             let dir = PathBuf::from(format!("/journal-{files}"));
             let mut files =
-                JournalFiles::open(&reactor.disk(), &dir, (1, 0), &config, IoConfig::default())
+                JournalFiles::open(&reactor.disk(), &dir, (1, 0), &config, IoConfig::MINIMAL)
                     .await
                     .expect("a good disk");
             let mut sequence = 0;
@@ -129,7 +129,7 @@ fn the_newest_group_is_not_written_over() {
         let config = JournalConfig { file_bytes: 64 * KIB, files: 3, group_bytes_max: 16 << 10 };
         let dir = Path::new("/journal");
         let mut files =
-            JournalFiles::open(&reactor.disk(), dir, (1, 0), &config, IoConfig::default())
+            JournalFiles::open(&reactor.disk(), dir, (1, 0), &config, IoConfig::MINIMAL)
                 .await
                 .expect("a good disk");
         let mut newest = None;

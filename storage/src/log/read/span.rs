@@ -33,7 +33,6 @@ pub struct Span {
 
 /// Why a log has no span for a reader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum NoSpan {
     /// The file has too few of the wanted bytes.
     Short,

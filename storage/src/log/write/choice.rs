@@ -71,7 +71,7 @@ pub(super) fn choose(
     let is_busy = log.bytes_per_second >= config.busy_bytes_per_second;
     // With room to spare, a large append would only delay the small ones in its group.
     let bypasses_journal = log.pending_bytes >= config.pending_bytes_min
-        || config.follows_queue() && break_even_bytes.is_some_and(|it| log.pending_bytes >= it);
+        || config.follows_device && break_even_bytes.is_some_and(|it| log.pending_bytes >= it);
     Choice { bypasses_journal, writes_directly: log.has_queue || is_busy && !log.has_writeback }
 }
 

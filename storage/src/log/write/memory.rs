@@ -12,7 +12,6 @@ const SHARES_MAX: u64 = 2;
 
 /// What the buffers and caches of one shard's log directory hold.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-#[non_exhaustive]
 pub struct BufferMemory {
     /// Batches on their way to the page cache.
     pub write_buffer_bytes: u64,

@@ -5,7 +5,6 @@ pub(crate) const TRACE: &str = "ringlane_storage::write_once";
 
 /// Counts the appends that bypassed the journal.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct WriteOnceStats {
     /// Bytes of these batches.
     pub bytes: u64,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use ringlane_batch::Codec;
 use ringlane_reactor::sim::Options;
-use ringlane_reactor::{Priority, Queue, ShardId, join_all};
+use ringlane_reactor::{Queue, ShardId, join_all};
 use ringlane_wire::messages::ListGroupsRequest;
 
 use super::create;
@@ -45,7 +45,7 @@ fn only_a_consumer_that_catches_up_waits_for_the_other_backlogs() {
         cluster.stop();
         cluster.start();
         for shard in (0..shards).map(ShardId) {
-            cluster.simulation.set_crowd(cluster.broker, (shard, Priority::Bulk), SECOND);
+            cluster.simulation.set_crowd(cluster.broker, (shard, Queue::Bulk), SECOND);
         }
         cluster.client(async |mut client| {
             let reactor = client.reactor().clone();

@@ -25,13 +25,11 @@ impl BrokerConfig {
     }
 
     /// Whether the REST proxy runs, if only for webhook endpoints.
-    #[doc(hidden)]
     pub fn has_rest_proxy(&self) -> bool {
         !self.rest_listener.is_empty() || !self.webhook_listener.is_empty()
     }
 
     /// The bound on the bodies and unread records of the REST proxy.
-    #[doc(hidden)]
     pub fn rest_memory_bytes(&self) -> u64 {
         let default = (24 * u64::from(self.rest_body_max_bytes.unsigned_abs())).max(768 << 20);
         u64::try_from(self.rest_buffer_bytes).unwrap_or(default)

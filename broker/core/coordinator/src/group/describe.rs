@@ -11,7 +11,6 @@ use super::metadata::GroupType;
 
 /// A group of any type in a list.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct GroupSummary {
     /// The group.
     pub group_id: String,

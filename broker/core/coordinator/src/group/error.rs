@@ -107,7 +107,6 @@ const MESSAGE_CHARS_MAX: usize = 1_000;
 /// Why a request to a consumer, share or streams group failed.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("{message}")]
-#[non_exhaustive]
 pub struct Error {
     /// Kafka's code.
     pub code: ErrorCode,

@@ -8,7 +8,6 @@ use ringlane_batch::TopicId;
 
 /// The protocol of a group.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-#[non_exhaustive]
 pub enum GroupType {
     /// JoinGroup and SyncGroup.
     Classic,
@@ -45,7 +44,6 @@ pub struct Topic<'a> {
 
 /// A way to assign the partitions of a consumer group.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-#[non_exhaustive]
 pub enum Assignor {
     /// Gives all members the same number of partitions, and moves few.
     Uniform,
@@ -74,7 +72,6 @@ impl Assignor {
 
 /// The effective settings of one consumer, share or streams group.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Settings {
     /// How long a member may go without a heartbeat.
     pub session_timeout_ms: i32,
@@ -108,7 +105,6 @@ impl Default for Settings {
 
 /// The settings that only a streams group has.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct StreamsSettings {
     /// Standby copies of each stateful task.
     pub standby_count: usize,

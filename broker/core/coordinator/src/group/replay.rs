@@ -59,7 +59,7 @@ impl Replay {
             self.offsets.entry(group_id.to_owned()).or_default().origins.apply(vec![change]);
             return Ok(());
         }
-        let (record, topic_id) = GroupRecord::decode_with_topic_id(key, value)?;
+        let (record, topic_id) = GroupRecord::decode(key, value)?;
         match record {
             GroupRecord::OffsetCommit { group_id, topic, partition, value: Some(committed) } => {
                 if let Some(producer) = producer {

@@ -15,7 +15,6 @@ pub type Partitions = BTreeMap<TopicId, BTreeSet<i32>>;
 
 /// The response to a successful heartbeat.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct HeartbeatResponse {
     /// The epoch that the member sends from now on.
     pub member_epoch: i32,
@@ -53,7 +52,6 @@ impl HeartbeatResponse {
 
 /// Partitions of a topic that exists.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct TopicPartitions {
     /// The topic's id.
     pub topic_id: TopicId,
@@ -74,7 +72,6 @@ pub(super) fn named(partitions: &Partitions, metadata: &dyn Metadata) -> Vec<Top
 
 /// A consumer or share group in full.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct GroupDescription {
     /// Kafka's name of its state.
     pub state: &'static str,
@@ -90,7 +87,6 @@ pub struct GroupDescription {
 
 /// A member of a consumer or share group.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct MemberDescription {
     /// Its member id.
     pub member_id: String,

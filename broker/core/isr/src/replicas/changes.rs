@@ -9,7 +9,6 @@ use super::Replicas;
 
 /// Why a follower has joined or left the ISR.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-#[non_exhaustive]
 pub enum IsrCause {
     /// It has joined.
     CaughtUp,

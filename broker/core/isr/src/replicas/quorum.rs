@@ -16,7 +16,6 @@ const ALIGNMENT_WAIT: Duration = Duration::from_secs(1);
 
 /// What the cluster image says about how a partition commits. The default is Kafka's rule.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-#[non_exhaustive]
 pub struct CommitRule {
     /// Whether `ringlane.commit=quorum` is in force.
     pub is_quorum: bool,

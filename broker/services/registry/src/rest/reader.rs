@@ -19,7 +19,6 @@ pub struct Reader<'a>(Context<'a>);
 
 /// A subject in a list.
 #[derive(Debug, Serialize)]
-#[non_exhaustive]
 pub struct SubjectSummary {
     /// Its name.
     pub subject: String,
@@ -29,7 +28,6 @@ pub struct SubjectSummary {
 
 /// A version in a list.
 #[derive(Debug, Serialize)]
-#[non_exhaustive]
 pub struct VersionSummary {
     /// Its number.
     pub version: i32,
@@ -43,7 +41,6 @@ pub struct VersionSummary {
 
 /// A subject with its versions.
 #[derive(Debug, Serialize)]
-#[non_exhaustive]
 pub struct SubjectDescription {
     /// The level in force.
     pub compatibility: Option<Level>,
@@ -55,7 +52,6 @@ pub struct SubjectDescription {
 
 /// What a version defines.
 #[derive(Debug, Serialize)]
-#[non_exhaustive]
 pub struct VersionDescription {
     /// The schema.
     pub text: String,

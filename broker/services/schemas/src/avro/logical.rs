@@ -19,7 +19,6 @@ const DURATION_PARTS: [&str; 3] = ["months", "days", "milliseconds"];
 /// Which logical types [`crate::Schema::decode_checked`] writes as what they mean. The others
 /// appear as their underlying type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum LogicalTypes {
     /// Decimals as numbers, dates and times as in RFC 3339, UUIDs as text, durations as objects.
     All,

@@ -79,8 +79,8 @@ fn referenced_types_stay_names_and_count_in_comparisons() {
         parse_with(SchemaType::Avro, r#"["null", "n.Item"]"#, &[("n.Item", &item)])
     };
     assert_eq!(with("int").text(), r#"["null","n.Item"]"#);
-    assert_eq!(check_compatibility(&with("long"), &with("int")), []);
-    let reasons = check_compatibility(&with("int"), &with("long"));
+    assert_eq!(check_compatibility(&with("long"), &with("int"), crate::Policy::Strict), []);
+    let reasons = check_compatibility(&with("int"), &with("long"), crate::Policy::Strict);
     assert_eq!(
         reasons[1].to_string(),
         "{errorType:'TYPE_MISMATCH', description:'At path '/1/fields/0/type', the reader's int \

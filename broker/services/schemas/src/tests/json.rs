@@ -1,7 +1,7 @@
 //! JSON Schema: identity, drafts, references, compatibility and payloads.
 
 use super::{assert_invalid, assert_verdicts, parse_with, verdict};
-use crate::{LogicalTypes, Policy, Schema, SchemaType, check_compatibility_with};
+use crate::{LogicalTypes, Policy, Schema, SchemaType, check_compatibility};
 
 /// Single quotes stand for double ones.
 fn json(text: &str) -> Schema {
@@ -154,7 +154,7 @@ fn the_content_model_decides_whether_members_may_come_and_go() {
     );
     let (without, with) = (json(&object("", partly)), json(&object(a, partly)));
     assert_eq!(verdict(&without, &with), "");
-    assert_eq!(crate::check_compatibility(&with, &without)[1].kind, uncovered);
+    assert_eq!(crate::check_compatibility(&with, &without, crate::Policy::Strict)[1].kind, uncovered);
 }
 
 #[test]
@@ -238,7 +238,7 @@ fn the_lenient_policy_lets_optional_properties_come_and_go() {
         ("'prefixItems':[{}],'items':false", "'prefixItems':[{}]", false),
     ] {
         let (r, w) = (modern(reader), modern(writer));
-        let passes = |policy| check_compatibility_with(&r, &w, policy).is_empty();
+        let passes = |policy| check_compatibility(&r, &w, policy).is_empty();
         assert_eq!(
             [Policy::Strict, Policy::Lenient].map(passes),
             [false, is_compatible],

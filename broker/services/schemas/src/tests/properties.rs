@@ -135,8 +135,8 @@ proptest! {
         if let Some(schema) = without_panic(Schema::parse(schema_type, &damaged, &[])) {
             let again = Schema::parse(schema_type, schema.text(), &[])?;
             prop_assert_eq!(again.text(), schema.text());
-            prop_assert_eq!(check_compatibility(&again, &schema), []);
-            check_compatibility(&original, &schema);
+            prop_assert_eq!(check_compatibility(&again, &schema, crate::Policy::Strict), []);
+            check_compatibility(&original, &schema, crate::Policy::Strict);
             without_panic(schema.decode(&noise));
         }
     }

@@ -10,7 +10,7 @@ use bytes::BytesMut;
 use ringlane_batch::{
     BatchView, Compression, Inspection, LeaderEpoch, Limits, ProducerId, TimestampMs,
 };
-use ringlane_reactor::{Instant, Meter, Priority};
+use ringlane_reactor::{Instant, Meter, Queue};
 use ringlane_storage::{
     AppendError, Appended, BatchBuffer, Origin, TransactionVersion, Verification,
 };
@@ -146,7 +146,7 @@ pub(super) fn start(
     // This poll takes its place in the queues. The task polls it again, with a real waker.
     if waiting.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending() {
         let waiting = Meter::follow(Meter::current(), waiting);
-        shard.reactor.spawn_with(Priority::current().inherited(), waiting).detach();
+        shard.reactor.spawn(Queue::current().inherited(), waiting).detach();
     }
 }
 
@@ -187,8 +187,7 @@ fn admit(
         }
         let limits = limits(config, options, batch.now_ms);
         let sent = (&work.records[..], work.inspection.as_deref());
-        let record_max = config.max_decompressed_message_bytes as usize;
-        let Some(correction) = codecs::validate_inline(shard, sent, &limits, record_max, codec)
+        let Some(correction) = codecs::validate_inline(shard, sent, &limits, codec)
         else {
             return Ok(Err(Wait::Validation));
         };
@@ -258,8 +257,7 @@ async fn wait_for<'a>(
     match wait {
         Wait::ComputeTurn => {}
         Wait::Validation => {
-            let record_max = config.max_decompressed_message_bytes as usize;
-            let validated = codecs::validate_beside(shard, &work.records, &limits, record_max);
+            let validated = codecs::validate_beside(shard, &work.records, &limits);
             validated.await?.apply(&mut work.records);
             batch.is_valid = true;
         }
@@ -321,6 +319,7 @@ fn limits(config: &TopicConfig, options: &AppendOptions, now_ms: i64) -> Limits 
         timestamp_before_max_ms: config.message_timestamp_before_max_ms,
         timestamp_after_max_ms: config.message_timestamp_after_max_ms,
         allows_zstd: options.allows_zstd,
+        record_bytes_max: config.max_decompressed_message_bytes as usize,
         ..Limits::new(config.max_message_bytes as usize)
     }
 }

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use bytes::{Bytes, BytesMut};
 use ringlane_batch::{
     BatchError, BatchHeader, BatchView, Codec, Compression, Correction, Decompressor, Inspection,
-    Limits, inspect, recompress, validate_as_stream, validate_with_record_limit,
+    Limits, inspect, recompress, validate_as_stream, validate_with,
 };
 use ringlane_reactor::ShardId;
 use ringlane_wire::ErrorCode;
@@ -42,17 +42,15 @@ pub(super) async fn validate_beside(
     shard: &Shard,
     records: &[u8],
     limits: &Limits,
-    record_bytes_max: usize,
 ) -> Result<Correction, ProduceResult> {
-    let (own_limits, most) = (limits.clone(), record_bytes_max.min(STREAMED_RECORD_BYTES_MAX));
+    let (own_limits, most) = (limits.clone(), limits.record_bytes_max.min(STREAMED_RECORD_BYTES_MAX));
     let memory = codec_of(records).stream_bytes(payload_of(records)).saturating_add(2 * most);
     let stream = move |records: &[u8]| Ok(validate_as_stream(records, &own_limits, most));
     if let Some(correction) = compute(shard, records, memory, stream).await? {
         return Ok(correction);
     }
     let validate = move |records: &[u8], limits: &Limits| {
-        let decompressor = &mut Decompressor::new();
-        let batch = validate_with_record_limit(records, limits, record_bytes_max, decompressor)?;
+        let batch = validate_with(records, limits, &mut Decompressor::new())?;
         Ok(batch.correction())
     };
     compute_whole(shard, records, limits, validate).await
@@ -96,12 +94,11 @@ pub(super) fn validate_inline(
     shard: &Shard,
     (records, inspection): (&[u8], Option<&Inspection>),
     limits: &Limits,
-    record_bytes_max: usize,
     codec: Codec,
 ) -> Option<Result<Correction, ProduceResult>> {
     let inline_max = decompressed_inline_max(codec);
     // An inspection does not know the sizes of single records, only that of all together.
-    let inspection = inspection.filter(|_| inline_max <= record_bytes_max);
+    let inspection = inspection.filter(|_| inline_max <= limits.record_bytes_max);
     if let Some(correction) = inspection.and_then(|it| it.admit(limits)) {
         return Some(Ok(correction));
     }
@@ -111,7 +108,7 @@ pub(super) fn validate_inline(
     let decompressed_bytes_max = limits.decompressed_bytes_max.min(inline_max);
     let limits = Limits { decompressed_bytes_max, ..limits.clone() };
     let decompressor = &mut shard.clients.decompressor.borrow_mut();
-    match validate_with_record_limit(records, &limits, record_bytes_max, decompressor) {
+    match validate_with(records, &limits, decompressor) {
         Ok(batch) => Some(Ok(batch.correction())),
         Err(_) if codec != Codec::None && records.len() <= limits.max_message_bytes => None,
         Err(rejected) => Some(Err(rejected.into())),

@@ -7,7 +7,6 @@ use crate::Rng;
 
 /// What goes wrong with a read. The file stays as it is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum ReadFault {
     /// It fails with EIO.
     Error,

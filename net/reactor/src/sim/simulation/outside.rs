@@ -154,7 +154,7 @@ impl Simulation {
     pub fn set_crowd(
         &mut self,
         host: HostId,
-        (shard, priority): (crate::ShardId, crate::Priority),
+        (shard, priority): (crate::ShardId, crate::Queue),
         wait: Duration,
     ) {
         self.world.with_host(host, |host| host.cpu.crowds.insert((shard, priority.index()), wait));
@@ -193,12 +193,6 @@ impl Simulation {
     /// Returns how many reads the disk of `host` has seen: what [`Simulation::fail_reads`] counts.
     pub fn disk_reads(&self, host: HostId) -> u64 {
         self.world.with_host(host, |host| host.disk.reads.count)
-    }
-
-    /// Has the next processes of `host` begin with [`crate::Device::assume_bandwidth`]. The disk
-    /// itself is as fast as before.
-    pub fn assume_disk_bandwidth(&mut self, host: HostId, bytes_per_second: u64) {
-        self.world.with_host(host, |host| host.assumed_bandwidth = Some(bytes_per_second));
     }
 
     /// Limits the bytes and the requests that the disk of `host` writes in a second, until
@@ -271,11 +265,6 @@ impl Simulation {
     /// All devices of `host` work again, and everything may be changed.
     pub fn mend_directories(&mut self, host: HostId) {
         self.world.with_host(host, |host| host.disk.mend());
-    }
-
-    /// From now on the wall clock of `host` errs like this.
-    pub fn set_clock_faults(&mut self, host: HostId, faults: ClockFaults) {
-        self.world.with_host(host, |host| host.wall_clock.set_faults(faults));
     }
 
     /// Moves the wall clock of `host` by `by_ms`, forwards or backwards.

@@ -116,16 +116,11 @@ impl GroupRecord {
         Ok(Record { key: key.into(), value: value.map(Bytes::from) })
     }
 
-    /// Reads a record.
+    /// Reads a record, and the topic id that an offset may have.
     ///
     /// # Errors
     /// On an unknown version or malformed bytes; see [`DecodeError`].
-    pub fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Self, DecodeError> {
-        Self::decode_with_topic_id(key, value).map(|(record, _)| record)
-    }
-
-    /// Like [`Self::decode`], but also returns the topic id that an offset may have.
-    pub(super) fn decode_with_topic_id(
+    pub fn decode(
         key: &[u8],
         value: Option<&[u8]>,
     ) -> Result<(Self, Option<TopicId>), DecodeError> {

@@ -13,7 +13,6 @@ use super::topology::InternalTopic;
 
 /// A condition that a member is told about, with Kafka's number.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-#[non_exhaustive]
 pub enum Status {
     /// The member's topology epoch is below the group's.
     StaleTopology = 0,

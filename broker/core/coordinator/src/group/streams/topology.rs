@@ -20,7 +20,6 @@ pub struct Topology {
 
 /// Processors that run together: one task for each partition of their largest input.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-#[non_exhaustive]
 pub struct Subtopology {
     /// The inputs that the user creates.
     pub sources: BTreeSet<String>,
@@ -36,7 +35,6 @@ pub struct Subtopology {
 
 /// A topic that the broker creates for the application.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-#[non_exhaustive]
 pub struct InternalTopic {
     /// 0 if it follows from the source topics.
     pub partitions: i32,

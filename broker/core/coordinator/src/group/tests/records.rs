@@ -71,7 +71,7 @@ fn an_offset_with_a_topic_id_is_written_as_version_4() {
     for len in [0, 126, 127, 16_383, 32_767] {
         let offset = CommittedOffset { metadata: "x".repeat(len), ..committed() };
         let value = offset.encode(topic_id).unwrap();
-        let decoded = GroupRecord::decode_with_topic_id(&key, Some(&value)).unwrap();
+        let decoded = GroupRecord::decode(&key, Some(&value)).unwrap();
         assert_eq!(decoded, (offset_record(Some(offset)), topic_id));
     }
 }
@@ -130,11 +130,11 @@ fn every_version_of_an_offset_is_read() {
         ),
     ];
     for (hex, expected) in cases {
-        let read = GroupRecord::decode(&unhex(OFFSET_KEY), Some(&unhex(hex)));
+        let read = decode_record(&unhex(OFFSET_KEY), Some(&unhex(hex)));
         assert_eq!(read, Ok(offset_record(Some(expected))), "{hex}");
     }
     let key_v0 = unhex(&OFFSET_KEY.replacen("0001", "0000", 1));
-    assert_eq!(GroupRecord::decode(&key_v0, None), Ok(offset_record(None)));
+    assert_eq!(decode_record(&key_v0, None), Ok(offset_record(None)));
 }
 
 #[test]
@@ -168,14 +168,14 @@ fn every_version_of_a_group_is_read() {
     ];
     for (hex, expected) in cases {
         let expected = GroupRecord::GroupMetadata { group_id: "g".into(), value: Some(expected) };
-        let read = GroupRecord::decode(&unhex(GROUP_KEY), Some(&unhex(&hex)));
+        let read = decode_record(&unhex(GROUP_KEY), Some(&unhex(&hex)));
         assert_eq!(read, Ok(expected), "{hex}");
     }
 }
 
 #[test]
 fn what_we_do_not_know_is_an_error() {
-    let decode = |key: &str, value: &str| GroupRecord::decode(&unhex(key), Some(&unhex(value)));
+    let decode = |key: &str, value: &str| decode_record(&unhex(key), Some(&unhex(value)));
     assert_eq!(decode("0003000167", ""), Err(DecodeError::UnknownKeyVersion(3)));
     assert_eq!(decode(OFFSET_KEY, "0005"), Err(DecodeError::UnknownValueVersion(5)));
     assert_eq!(decode(GROUP_KEY, "ffff"), Err(DecodeError::UnknownValueVersion(-1)));
@@ -244,7 +244,7 @@ proptest! {
     #[test]
     fn what_is_written_is_read_back(record in any_record()) {
         let Record { key, value } = record.encode().unwrap();
-        prop_assert_eq!(GroupRecord::decode(&key, value.as_deref()), Ok(record));
+        prop_assert_eq!(decode_record(&key, value.as_deref()), Ok(record));
     }
 
     #[test]
@@ -258,8 +258,12 @@ proptest! {
             let mut damaged = value.to_vec();
             let at = cut.index(damaged.len());
             damaged[at] = byte;
-            let _ = GroupRecord::decode(&key, Some(&damaged));
-            prop_assert!(GroupRecord::decode(&key, Some(&value[..at])).is_err());
+            let _ = decode_record(&key, Some(&damaged));
+            prop_assert!(decode_record(&key, Some(&value[..at])).is_err());
         }
     }
+}
+
+fn decode_record(key: &[u8], value: Option<&[u8]>) -> Result<GroupRecord, DecodeError> {
+    GroupRecord::decode(key, value).map(|(record, _)| record)
 }

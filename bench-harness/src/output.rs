@@ -109,7 +109,7 @@ fn result_csv(result: &RunResult) -> String {
     };
     line("target", quoted(&result.target), "");
     line("valid", result.valid.to_string(), "");
-    line("invalid", quoted(&result.invalid.join("; ")), "");
+    line("invalid", quoted(&result.judgement.reasons().join("; ")), "");
     line("durability", result.durability.clone(), "");
     line("loop", result.kind.clone(), "");
     let records = &result.records;
@@ -153,12 +153,12 @@ fn result_csv(result: &RunResult) -> String {
     for (name, value, unit) in used {
         line(name, optional(value), unit);
     }
-    let packing = result.packing();
+    let packing = result.packing;
     line("request rate", optional(packing.map(|it| it.per_s)), "requests/s");
     line("batch", optional(packing.map(|it| it.records_per_batch)), "records");
     line(
         "conditions",
-        quoted(&result.conditions().map(|it| it.sentence()).unwrap_or_default()),
+        quoted(&result.conditions.clone().map(|it| it.sentence()).unwrap_or_default()),
         "",
     );
     lines.join("\n") + "\n"

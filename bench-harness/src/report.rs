@@ -44,7 +44,7 @@ pub fn report(result: &RunResult, produce: &Latencies, colors: Colors) -> String
         |rate| format!("{} records/s asked", thousands(rate)),
     );
     line(&format!("{}, durability {}, {asked}", result.target, result.effective_durability()));
-    result.conditions().iter().for_each(|it| line(&format!("  {}", it.sentence())));
+    result.conditions.iter().for_each(|it| line(&format!("  {}", it.sentence())));
     line(&format!(
         "  {} sent, {} acknowledged ({}/s), {} consumed, {} {}, {} duplicated, {} reordered, {} corrupted",
         thousands(records.sent as f64),
@@ -57,7 +57,7 @@ pub fn report(result: &RunResult, produce: &Latencies, colors: Colors) -> String
         records.reordered,
         records.corrupted,
     ));
-    result.packing().iter().for_each(|it| line(&format!("  {}", it.sentence())));
+    result.packing.iter().for_each(|it| line(&format!("  {}", it.sentence())));
     line("");
     line(&table(result));
     if let Some(transactions) = &result.transactions {
@@ -71,10 +71,10 @@ pub fn report(result: &RunResult, produce: &Latencies, colors: Colors) -> String
     if let Some(tuning) = &result.host.tuning {
         line(&format!("  {}", tuning.sentence()));
     }
-    for sentence in &result.warnings {
+    for sentence in &result.judgement.warnings {
         line(&colors.yellow(&format!("note: {sentence}")));
     }
-    for sentence in &result.invalid {
+    for sentence in &result.judgement.invalid {
         line(&colors.red(&format!("INVALID: {sentence}")));
     }
     text

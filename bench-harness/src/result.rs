@@ -1,7 +1,7 @@
 //! The result of one side of a measurement, as `result.json` holds it. Scripts rely on its names; what is added keeps them.
 
-mod annex;
 mod claims;
+mod packing;
 mod parts;
 
 use std::time::Duration;
@@ -14,11 +14,9 @@ use crate::host::HostFacts;
 use crate::machine::Pauses;
 use crate::percentiles::{Latencies, Percentiles, micros};
 use crate::server::{Sample, ServerUse};
-use crate::validity::{
-    acknowledged_in_window, blames_a_disturbance, blames_the_duration, blames_the_generator, judge,
-};
+use crate::validity::{Cause, Judgement, Problem, acknowledged_in_window, judge};
 
-pub(crate) use annex::Packing;
+pub(crate) use packing::Packing;
 pub use parts::{
     Drained, OfLeader, OfPartition, PartLatencies, Transactions, by_leader, by_partition,
 };
@@ -30,10 +28,9 @@ pub struct RunResult {
     pub target: String,
     /// Whether the figures may be used.
     pub valid: bool,
-    /// Why not, a sentence each.
-    pub invalid: Vec<String>,
-    /// What qualifies them, a sentence each.
-    pub warnings: Vec<String>,
+    /// Why not, and what qualifies them.
+    #[serde(flatten)]
+    pub judgement: Judgement,
     /// Where the topic has records when it acknowledges them: `page-cache`, `disk` or `unknown`.
     pub durability: String,
     /// What carries the input and output of Ringlane's shards: `io_uring`, `epoll` or `unknown`; none of another target.
@@ -46,9 +43,12 @@ pub struct RunResult {
     pub started_ms: i64,
     /// How long was measured, in seconds.
     pub seconds: f64,
-    /// The scenario's settings. Its keys `conditions` and `requests` stand beside it in the file.
-    #[serde(flatten, with = "annex")]
+    /// The scenario's settings.
     pub scenario: serde_json::Value,
+    /// `None` in a result of release 0.8.0 or earlier.
+    pub(crate) conditions: Option<Conditions>,
+    #[serde(rename = "requests")]
+    pub(crate) packing: Option<Packing>,
     /// Rates that were reached.
     pub rates: Rates,
     /// Records of the measured time; the faults are those of all records, warm-up included.
@@ -181,28 +181,26 @@ impl RunResult {
     }
 
     /// Why it is not valid, if it is not. What the generator lacked comes first: it may be why the target fell short.
-    pub fn problem(&self) -> Option<String> {
-        let of_generator = self.invalid.iter().find(|sentence| blames_the_generator(sentence));
-        let sentence = of_generator.or(self.invalid.first())?;
-        Some(format!("{}: {sentence}", self.target))
+    pub fn problem(&self) -> Option<Problem> {
+        let problem = self.judgement.invalid.iter().min_by_key(|it| !it.cause.is_generator())?;
+        Some(problem.at(&self.target))
     }
 
     /// Like [`Self::problem`], without disturbances of the host and too few samples. They spoil
     /// the latencies, but a broker that keeps up despite them has sustained the rate.
-    pub(crate) fn shortfall(&self) -> Option<String> {
-        let problems = self.own_problems().filter(|problem| !blames_the_duration(problem));
-        let problem = problems.min_by_key(|problem| !blames_the_generator(problem))?;
-        Some(format!("{}: {problem}", self.target))
+    pub(crate) fn shortfall(&self) -> Option<Problem> {
+        let problems = self.own_problems().filter(|it| it.cause != Cause::TooFewSamples);
+        Some(problems.min_by_key(|it| !it.cause.is_generator())?.at(&self.target))
     }
 
     /// Whether the host spoiled the latencies.
     pub(crate) fn is_disturbed(&self) -> bool {
-        self.invalid.iter().any(|problem| blames_a_disturbance(problem))
+        self.judgement.invalid.iter().any(|it| it.cause.is_disturbance())
     }
 
     /// Why it is invalid, besides disturbances of the host.
-    pub(crate) fn own_problems(&self) -> impl Iterator<Item = &String> {
-        self.invalid.iter().filter(|problem| !blames_a_disturbance(problem))
+    pub(crate) fn own_problems(&self) -> impl Iterator<Item = &Problem> {
+        self.judgement.invalid.iter().filter(|it| !it.cause.is_disturbance())
     }
 
     /// The suffix that marks an invalid result in a table.
@@ -215,30 +213,15 @@ impl RunResult {
         }
     }
 
-    /// `None` in a result of release 0.8.0 or earlier.
-    pub(crate) fn conditions(&self) -> Option<Conditions> {
-        annex::conditions(&self.scenario)
-    }
-
-    pub(crate) fn packing(&self) -> Option<Packing> {
-        annex::packing(&self.scenario)
-    }
-
-    /// Replaces it by that of several rounds together.
-    pub(crate) fn set_packing(&mut self, all_rounds: &Measured) {
-        annex::set_packing(&mut self.scenario, packing(all_rounds));
-    }
-
     /// The scenario's settings and then the conditions, each with its name, as text. The
     /// durability has a field of its own.
     pub(crate) fn settings(&self) -> Vec<(String, String)> {
         let text =
             |it: &serde_json::Value| it.as_str().map_or_else(|| it.to_string(), str::to_owned);
-        let conditions = self.conditions().map(|it| it.named()).into_iter().flatten();
+        let conditions = self.conditions.clone().map(|it| it.named()).into_iter().flatten();
         let conditions = Vec::from_iter(conditions.map(|(name, value)| (name.to_owned(), value)));
         let is_own = |name: &str| {
-            annex::is_setting(name)
-                && name != "durability"
+            name != "durability"
                 && conditions.iter().all(|it| it.0 != name)
         };
         let settings = self.scenario.as_object().into_iter().flatten().filter(|it| is_own(it.0));
@@ -254,21 +237,20 @@ impl RunResult {
     /// The result of `job`, judged.
     pub fn new(target: &str, job: &Job, measured: &Measured, host: HostFacts) -> Self {
         let judgement = judge(&job.scenario, measured);
-        let mut scenario = serde_json::to_value(&job.scenario).expect("settings are plain values");
-        annex::set_conditions(&mut scenario, measured.breakdown.conditions.as_ref());
-        annex::set_packing(&mut scenario, packing(measured));
+        let scenario = serde_json::to_value(&job.scenario).expect("settings are plain values");
         let durability = measured.durability;
         Self {
             target: target.to_owned(),
             valid: judgement.invalid.is_empty(),
-            invalid: judgement.invalid,
-            warnings: judgement.warnings,
+            judgement,
             durability: durability.map_or_else(|| "unknown".to_owned(), |known| known.to_string()),
             driver: measured.driver.clone(),
             kind: if job.scenario.is_open_loop() { "open" } else { "closed" }.to_owned(),
             started_ms: measured.started_ms,
             seconds: measured.window.as_secs_f64(),
             scenario,
+            conditions: measured.breakdown.conditions.clone(),
+            packing: packing(measured),
             rates: rates(job, measured),
             records: records(measured),
             produce_latency_us: Percentiles::of(&measured.total.produce),
@@ -296,7 +278,7 @@ impl RunResult {
     }
 }
 
-fn packing(measured: &Measured) -> Option<Packing> {
+pub(crate) fn packing(measured: &Measured) -> Option<Packing> {
     Packing::of(measured.breakdown.requests?, measured.window.as_secs_f64())
 }
 

@@ -1,6 +1,8 @@
 //! Whether a run measured the target, and not the generator, its host or chance. Pure: what was measured in, sentences out.
 //! An invalid run is told as such everywhere; a warning is what a reader should know of a valid one.
 
+mod judgement;
+
 use crate::generator::Measured;
 use crate::machine::Pauses;
 use crate::percentiles::{Latencies, Percentiles, QUANTILES};
@@ -8,14 +10,7 @@ use crate::scenario::Scenario;
 use crate::terminal::{micros, thousands};
 use crate::units::Rate;
 
-/// What speaks against a run.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Judgement {
-    /// Why its figures must not be used.
-    pub invalid: Vec<String>,
-    /// What qualifies them.
-    pub warnings: Vec<String>,
-}
+pub use judgement::{Cause, Judgement, Problem};
 
 /// The generator may be this late at the 99th percentile. The bound is absolute: one that grew with
 /// the measured latency would fail only the faster of two brokers.
@@ -49,7 +44,8 @@ pub fn judge(scenario: &Scenario, measured: &Measured) -> Judgement {
     judge_host(measured, &mut judgement);
     let produce = Percentiles::of(&measured.total.produce);
     let machine = Pauses::of(&measured.total.pauses);
-    judgement.warnings.extend(machine.and_then(|pauses| pauses.sentence(&produce)));
+    let tail = machine.and_then(|pauses| pauses.sentence(&produce));
+    judgement.warnings.extend(tail.map(|sentence| Cause::Other.with(sentence)));
     if measured.stopped.is_none() {
         judge_past(scenario, measured, &mut judgement);
     }
@@ -62,44 +58,50 @@ pub fn judge(scenario: &Scenario, measured: &Measured) -> Judgement {
 
 fn judge_end(measured: &Measured, judgement: &mut Judgement) {
     let Some(stopped) = &measured.stopped else { return };
+    let cause = cause_of_error(measured, Cause::Stopped);
     let because = measured.first_error.as_ref().map(|error| format!(" ({error})"));
-    judgement.invalid.push(format!("{stopped}{}", because.unwrap_or_default()));
+    judgement.reject(cause, format!("{stopped}{}", because.unwrap_or_default()));
+}
+
+/// Returns `otherwise` unless the run has met a full disk. Agents report a broker's error as text.
+fn cause_of_error(measured: &Measured, otherwise: Cause) -> Cause {
+    let is_refused = measured.first_error.as_ref().is_some_and(|it| it.contains("STORAGE_ERROR"));
+    if measured.is_disk_full || is_refused { Cause::DiskFull } else { otherwise }
 }
 
 fn judge_records(scenario: &Scenario, measured: &Measured, judgement: &mut Judgement) {
     let (counts, faults) = (&measured.counts, &measured.faults);
-    let invalid = &mut judgement.invalid;
-    let unread = if measured.stopped.is_some() {
-        "acknowledged records had not been consumed when the run was stopped"
+    let (cause, unread) = if measured.stopped.is_some() {
+        (Cause::Stopped, "acknowledged records had not been consumed when the run was stopped")
     } else {
-        "acknowledged records were lost"
+        (Cause::Other, "acknowledged records were lost")
     };
     let found = [
-        (faults.lost, unread),
-        (faults.duplicated, "records were consumed more than once"),
-        (faults.reordered, "records were consumed out of order"),
-        (counts.corrupted, "consumed records differed from what was sent"),
+        (faults.lost, cause, unread),
+        (faults.duplicated, Cause::Other, "records were consumed more than once"),
+        (faults.reordered, Cause::Other, "records were consumed out of order"),
+        (counts.corrupted, Cause::Other, "consumed records differed from what was sent"),
     ];
-    for (count, what) in found.into_iter().filter(|(count, _)| *count > 0) {
-        invalid.push(format!("{} {what}", thousands(count as f64)));
+    for (count, cause, what) in found.into_iter().filter(|(count, ..)| *count > 0) {
+        judgement.reject(cause, format!("{} {what}", thousands(count as f64)));
     }
     let error = measured.first_error.as_deref().unwrap_or("no reason given");
     if counts.failed_transactions > 0 {
         let failed = thousands(counts.failed_transactions as f64);
-        invalid.push(format!("{failed} transactions were not committed ({error})"));
+        judgement.reject(cause_of_error(measured, Cause::Other), format!("{failed} transactions were not committed ({error})"));
     }
     let unacknowledged = counts.unacknowledged.all;
     if unacknowledged > 0 {
-        invalid.push(format!(
+        judgement.reject(cause_of_error(measured, Cause::Other), format!(
             "{} of {} records were not acknowledged ({error})",
             thousands(unacknowledged as f64),
             thousands(counts.sent.all as f64),
         ));
     }
     let expected = counts.acknowledged.measured * u64::from(scenario.streams_of_readers());
-    let is_explained = measured.stopped.is_some() || !invalid.is_empty();
+    let is_explained = measured.stopped.is_some() || !judgement.invalid.is_empty();
     if counts.consumed.measured != expected && !is_explained {
-        invalid.push(format!(
+        judgement.reject(Cause::Other, format!(
             "{} records were acknowledged and {} consumed",
             thousands(expected as f64),
             thousands(counts.consumed.measured as f64),
@@ -109,9 +111,8 @@ fn judge_records(scenario: &Scenario, measured: &Measured, judgement: &mut Judge
 
 /// Whether what the scenario says of old records happened at all.
 fn judge_past(scenario: &Scenario, measured: &Measured, judgement: &mut Judgement) {
-    let invalid = &mut judgement.invalid;
     if scenario.history.0 > 0 && measured.history.records == 0 {
-        invalid.push("the history readers read nothing during the measurement".into());
+        judgement.reject(Cause::Other, "the history readers read nothing during the measurement");
     }
     let server = measured.snapshots.iter().filter_map(|snapshot| snapshot.server?.disk_read_bytes);
     let server: Vec<u64> = server.collect();
@@ -120,7 +121,7 @@ fn judge_past(scenario: &Scenario, measured: &Measured, judgement: &mut Judgemen
         // Readers that follow another one find its records in the page cache.
         let history_bytes = measured.history.bytes / u64::from(scenario.history_readers.max(1));
         if from_disk < history_bytes / 2 {
-            invalid.push(format!(
+            judgement.reject(Cause::Other, format!(
                 "--cold requires the history to be read from disk, but of {} MiB only {} MiB were \
                  read from disk",
                 history_bytes >> 20,
@@ -129,10 +130,9 @@ fn judge_past(scenario: &Scenario, measured: &Measured, judgement: &mut Judgemen
         }
     }
     if scenario.retention.0 > 0 && measured.deleted_records == Some(0) {
-        invalid.push(
+        judgement.reject(Cause::Other, 
             "retention deleted nothing: set the target's log.retention.check.interval.ms below the \
-             run's duration, or send more data than the partitions retain"
-                .into(),
+             run's duration, or send more data than the partitions retain",
         );
     }
 }
@@ -154,23 +154,26 @@ fn judge_schedule(scenario: &Scenario, measured: &Measured, judgement: &mut Judg
     let reasons = [
         (
             falls_short,
+ Cause::Other,
             "the target does not sustain the rate",
             "lower --rate, or use `sweep` to find the highest rate",
         ),
         (
             is_blocked,
+ Cause::Other,
             "the target kept producers waiting for room in their buffers",
             "raise --buffer, or lower the rate",
         ),
         (
             counts.cut_short,
+ Cause::GeneratorLimit,
             "the generator does not reach the rate",
             "give it more CPUs with --cpus",
         ),
     ];
     let reason = reasons.into_iter().find(|(holds, ..)| *holds && measured.stopped.is_none());
-    if let Some((_, what, remedy)) = reason {
-        judgement.invalid.push(format!(
+    if let Some((_, cause, what, remedy)) = reason {
+        judgement.reject(cause, format!(
             "{what}: {} of {} records/s were acknowledged during the measurement, so the latencies \
              mostly measure queueing; {remedy}",
             thousands(reached),
@@ -189,14 +192,14 @@ fn judge_lag(measured: &Measured, judgement: &mut Judgement) {
             true => format!(", because the machine paused for {}", micros(idle_us)),
             false => String::new(),
         };
-        judgement.invalid.push(format!(
+        judgement.reject(Cause::GeneratorLate, format!(
             "the generator was behind its schedule: it sent records {} late at p99, and the limit \
              is {}{cause}",
             micros(lag.p99),
             micros(LAG_MAX_US),
         ));
     } else if lag.p99_9 > LAG_MAX_US.max(LAG_SHARE_MAX * produce.p99_9) {
-        judgement.warnings.push(format!(
+        judgement.warn(Cause::GeneratorLimit, format!(
             "above p99, the generator is part of what was measured: it sent records {} late at \
              p99.9",
             micros(lag.p99_9),
@@ -223,21 +226,15 @@ fn judge_readers(scenario: &Scenario, measured: &Measured, judgement: &mut Judge
     }
     let [read, written, backlog] = [read, written, backlog].map(thousands);
     let sentence = format!(
-        "{READERS_BEHIND}: they consumed {read} of {written} records/s, and ended {backlog} \
+        "the readers did not keep up: they consumed {read} of {written} records/s, and ended {backlog} \
          records behind"
     );
     match scenario.is_open_loop() {
-        true => judgement.invalid.push(sentence),
+        true => judgement.reject(Cause::ReadersBehind, sentence),
         // The loop asks for no rate: its figure is that of writing alone.
-        false => judgement.warnings.push(sentence),
+        false => judgement.warn(Cause::ReadersBehind, sentence),
     }
 }
-
-/// How the sentence about a growing backlog begins.
-pub(crate) const READERS_BEHIND: &str = "the readers did not keep up";
-
-/// How the warning about a broker agent that watches a proxy begins.
-pub(crate) const PROXY_COSTS: &str = "the CPU, memory and disk figures may be those of a proxy";
 
 /// Acknowledged between the first and the last snapshot.
 pub fn acknowledged_in_window(measured: &Measured) -> u64 {
@@ -254,9 +251,9 @@ fn judge_core(scenario: &Scenario, measured: &Measured, judgement: &mut Judgemen
         share * 100.0
     );
     match scenario.is_open_loop() {
-        true => judgement.invalid.push(sentence),
+        true => judgement.reject(Cause::GeneratorSaturated, sentence),
         // The target may take more than it was given: the rate is a lower bound.
-        false => judgement.warnings.push(format!("{sentence}; the target may be faster")),
+        false => judgement.warn(Cause::GeneratorSaturated, format!("{sentence}; the target may be faster")),
     }
 }
 
@@ -279,13 +276,13 @@ fn judge_host(measured: &Measured, judgement: &mut Judgement) {
         let sentence =
             format!("the hypervisor took {:.1} % of the CPU time for other guests", steal * 100.0);
         match steal {
-            _ if steal > STEAL_MAX => judgement.invalid.push(sentence),
-            _ if steal > STEAL_WARNING => judgement.warnings.push(sentence),
+            _ if steal > STEAL_MAX => judgement.reject(Cause::Host, sentence),
+            _ if steal > STEAL_WARNING => judgement.warn(Cause::Host, sentence),
             _ => {}
         }
     }
     if let Some(step) = clock_steps_ms(measured).max() {
-        judgement.invalid.push(format!("the wall clock was set by {step} ms during the run"));
+        judgement.reject(Cause::Host, format!("the wall clock was set by {step} ms during the run"));
     }
 }
 
@@ -294,39 +291,18 @@ fn judge_samples(measured: &Measured, judgement: &mut Judgement) {
     for (kind, latencies) in kinds {
         let samples = latencies.len();
         if let Some((name, needed)) = first_beyond(latencies, 1.0) {
-            judgement.invalid.push(format!(
+            judgement.reject(Cause::TooFewSamples, format!(
                 "{} samples are too few for {name} of the {kind} latency: {} are needed, so measure for longer",
                 thousands(samples as f64),
                 thousands(needed),
             ));
         } else if let Some((name, _)) = first_beyond(latencies, SAMPLES_WANTED) {
-            judgement.warnings.push(format!(
+            judgement.warn(Cause::TooFewSamples, format!(
                 "{name} of the {kind} latency is imprecise, because only {} samples lie above it",
                 (samples as f64 * (1.0 - quantile(name))).round(),
             ));
         }
     }
-}
-
-/// Whether a sentence of a judgement is about the generator, and not about the target or the host.
-pub(crate) fn blames_the_generator(sentence: &str) -> bool {
-    sentence.contains("the generator ")
-}
-
-/// Whether a sentence of a judgement points to other work on the host.
-pub(crate) fn blames_a_disturbance(sentence: &str) -> bool {
-    let signs = ["was behind its schedule", "the hypervisor took", "the wall clock was set"];
-    signs.iter().any(|sign| sentence.contains(sign))
-}
-
-/// Whether a sentence says that a drive was too small, which is no limit of the broker.
-pub(crate) fn blames_the_disk(sentence: &str) -> bool {
-    sentence.contains("the free space ") || sentence.contains("STORAGE_ERROR")
-}
-
-/// Whether a sentence of a judgement says that the run was too short: another one like it is no longer.
-pub(crate) fn blames_the_duration(sentence: &str) -> bool {
-    sentence.contains("samples are too few")
 }
 
 /// The first percentile with fewer than `wanted` samples beyond it, and how many samples it needs in all.

@@ -8,7 +8,7 @@ use crate::generator::{ADD_CLIENT_FILE, Breakdown, Counts, Interval, Measured, S
 use crate::scenario::Scenario;
 use crate::server::Sample;
 use crate::units::Rate;
-use crate::validity::{Judgement, blames_a_disturbance, blames_the_generator, judge};
+use crate::validity::{Cause, Judgement, Problem, judge};
 use crate::verify::Faults;
 
 /// If the agents' starts may be further apart, the result says so.
@@ -93,9 +93,9 @@ impl Collected {
         };
         let (share, mut all) = (Scenario { rate, ..scenario.clone() }, Judgement::default());
         for (address, measured) in self.measured().filter(|(address, _)| address.is_some()) {
-            let own = |sentences: Vec<String>| {
-                let own = sentences.into_iter().filter(|it| is_about_a_generator(it));
-                own.map(move |sentence| named(address, &sentence))
+            let own = |problems: Vec<Problem>| {
+                let own = problems.into_iter().filter(is_about_a_generator);
+                own.map(move |it| it.cause.with(named(address, &it.sentence)))
             };
             let Judgement { invalid, warnings } = judge(&share, measured);
             all.invalid.extend(own(invalid));
@@ -105,17 +105,17 @@ impl Collected {
         let late =
             format!("the generator was behind its schedule: agents started up to {ms} ms apart");
         if self.start_spread > START_SPREAD_MAX {
-            all.invalid.push(late);
+            all.reject(Cause::GeneratorLate, late);
         } else if self.start_spread > START_SPREAD_WARNING {
-            all.warnings.push(format!("the agents started up to {ms} ms apart"));
+            all.warn(Cause::Other, format!("the agents started up to {ms} ms apart"));
         }
         all
     }
 }
 
-/// Whether a sentence of a judgement is about a generator or its host.
-pub(super) fn is_about_a_generator(sentence: &str) -> bool {
-    blames_the_generator(sentence) || blames_a_disturbance(sentence)
+/// Whether it is about a generator or its host.
+pub(super) fn is_about_a_generator(problem: &Problem) -> bool {
+    problem.cause.is_generator() || problem.cause.is_disturbance()
 }
 
 fn named(address: Option<&str>, sentence: &str) -> String {
@@ -191,7 +191,7 @@ mod tests {
         let busy = Measured { busiest_core: Some(0.99), ..sound() };
         let invalid = collected([sound(), busy]).judge_agents(&scenario(), 2).invalid;
         assert_eq!(invalid.len(), 1, "{invalid:?}");
-        assert!(invalid[0].starts_with("agent b: a core of the generator was saturated"));
+        assert!(invalid[0].sentence.starts_with("agent b: a core of the generator was saturated"));
     }
 
     #[test]

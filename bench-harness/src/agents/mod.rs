@@ -31,7 +31,7 @@ use crate::result::RunResult;
 use crate::scenario::Scenario;
 use crate::settings::Settings;
 use crate::terminal::micros;
-use crate::validity::{Judgement, PROXY_COSTS};
+use crate::validity::{Judgement, Cause, Problem};
 
 use client::Link;
 use protocol::{Facts, VERSION};
@@ -353,38 +353,38 @@ impl Outcome {
             result.note_data_in_memory();
         }
         if !self.proxies.is_empty() {
-            result.warnings.push(format!(
-                "{PROXY_COSTS}: the process that agent {} sees on the broker's port has no log \
-                 directory. Start the agent with --broker-pid",
+            result.judgement.warn(Cause::ProxyCosts, format!(
+                "the CPU, memory and disk figures may be those of a proxy: the process that agent \
+                 {} sees on the broker's port has no log directory. \
+                 Start the agent with --broker-pid",
                 self.proxies.join(", ")
             ));
         }
         if !self.unwatched.is_empty() {
             // Only a warning: behind address translation an agent cannot recognize its broker.
-            result.warnings.push(format!(
+            result.judgement.warn(Cause::Other, format!(
                 "no broker agent monitors the broker at {}, so the CPU, memory and disk figures \
                  may be incomplete or belong to another cluster: check --broker-agents",
                 self.unwatched.join(", ")
             ));
         }
-        result.warnings.extend(self.clock_error.map(|error| {
+        result.judgement.warnings.extend(self.clock_error.map(|error| {
             let error = micros(error.as_secs_f64() * 1e6);
-            format!(
+            Cause::Other.with(format!(
                 "end-to-end latencies were measured between hosts, whose clocks agreed to within \
                  {error}"
-            )
+            ))
         }));
         let Some(of_agents) = &self.of_agents else { return result };
-        let replace = |all: &mut Vec<String>, named: &[String]| {
-            let is_stop = |it: &str| self.measured.stopped.iter().any(|why| it.starts_with(why));
+        let replace = |all: &mut Vec<Problem>, named: &[Problem]| {
             if !named.is_empty() {
-                all.retain(|it| is_stop(it) || !merge::is_about_a_generator(it));
+                all.retain(|it| !merge::is_about_a_generator(it));
                 all.extend_from_slice(named);
             }
         };
-        replace(&mut result.invalid, &of_agents.invalid);
-        replace(&mut result.warnings, &of_agents.warnings);
-        result.valid = result.invalid.is_empty();
+        replace(&mut result.judgement.invalid, &of_agents.invalid);
+        replace(&mut result.judgement.warnings, &of_agents.warnings);
+        result.valid = result.judgement.invalid.is_empty();
         result.generator.cpus.clear();
         result
     }

@@ -14,11 +14,11 @@ use super::scenario::{Load, complete};
 use crate::brokers::Kind;
 use crate::compare::{
     self, Contender, JAVA_BUFFER, JAVA_LINGER, Placement, Plan, Progress, ROUNDS, Rates, Report,
-    STEADY_PARTITIONS, Setting, Shape, Verbosity, Wanted, closed_loop, summary_with,
+    STEADY_PARTITIONS, Setting, Shape, Verbosity, Wanted, closed_loop, summary,
 };
 use crate::cores::{Cores, load_for};
 use crate::output;
-use crate::page::{page_png_with, page_with, picture_pngs, report_pictures};
+use crate::page::{page_png, page, picture_pngs, report_pictures};
 use crate::report::Colors;
 use crate::scenario::Scenario;
 use crate::settings::Settings;
@@ -221,10 +221,10 @@ impl Compare {
         write(&plan, &report)?;
         if png {
             let mut files = picture_pngs(&report).map_err(|it| Failure::Failed(it.to_string()))?;
-            match page_png_with(&report) {
+            match page_png(&report) {
                 Ok(picture) => files.push((PICTURE.into(), picture)),
                 // The loads with a chart come last in --production. Why it ended matters more.
-                Err(why) if report.comparison.stopped.is_some() => {
+                Err(why) if report.stopped.is_some() => {
                     eprintln!("warning: the comparison ended before its pictures: {why}");
                 }
                 Err(why) => return Err(Failure::Failed(why)),
@@ -238,7 +238,7 @@ impl Compare {
                 println!("picture: {}", plan.out.join(name).display());
             }
         }
-        match (&report.comparison.stopped, report.trusted) {
+        match (&report.stopped, report.trusted) {
             (Some(sentence), _) => Err(Failure::Failed(format!(
                 "{sentence}; the results up to that point are in {}",
                 plan.out.display()
@@ -504,8 +504,8 @@ fn write(plan: &Plan, report: &Report) -> Result<(), Failure> {
     let json = serde_json::to_vec_pretty(&report.to_json()).expect("plain values");
     let mut files = vec![
         ("compare.json".into(), json),
-        ("index.html".into(), page_with(report).into_bytes()),
-        ("summary.md".into(), summary_with(report).into_bytes()),
+        ("index.html".into(), page(report).into_bytes()),
+        ("summary.md".into(), summary(report).into_bytes()),
     ];
     files.extend(report_pictures(report));
     output::write(&plan.out, files).map_err(Failure::Failed)

@@ -104,20 +104,19 @@ fn shape_lines(rows: Vec<[String; 7]>) -> String {
 
 /// The ratios as text.
 fn table(report: &Report, colors: Colors) -> String {
-    let comparison = &report.comparison;
-    let mut text = format!("{}\n{}\n", comparison.host.sentence(), comparison.placement.sentence);
-    if let Some(tuning) = &comparison.host.tuning {
+    let mut text = format!("{}\n{}\n", report.host.sentence(), report.placement.sentence);
+    if let Some(tuning) = &report.host.tuning {
         text.push_str(&format!("{}\n", tuning.sentence()));
     }
-    for warm_up in &comparison.warm_ups {
+    for warm_up in &report.warm_ups {
         text.push_str(&format!("{}\n", warm_up.sentence()));
     }
     for level in &report.levels {
-        text.push_str(&figures(level, level.rounds.max(comparison.rounds)));
+        text.push_str(&figures(level, level.rounds.max(report.rounds)));
         text.push_str(&remarks(level, colors));
     }
-    for End { durability, sentence } in &comparison.ends {
-        let levels = comparison.levels.iter().filter(|level| level.durability == *durability);
+    for End { durability, sentence } in &report.ends {
+        let levels = report.levels.iter().filter(|level| level.durability == *durability);
         let lines: Vec<String> = levels.map(Level::in_a_line).collect();
         text.push_str(&format!("\ndurability {durability}\n{}\n{sentence}\n", lines.join("\n")));
     }

@@ -99,7 +99,7 @@ fn notes(first: &RunResult, second: &RunResult) -> Vec<String> {
              different guarantees"
         ),
     }];
-    let clusters = first.conditions().zip(second.conditions());
+    let clusters = first.conditions.clone().zip(second.conditions.clone());
     notes.extend(
         clusters.and_then(|(one, other)| one.inequality(&other)).map(|it| format!("warning: {it}")),
     );
@@ -169,7 +169,7 @@ fn table(first: &RunResult, second: &RunResult, colors: Colors) -> String {
         text.push_str(&format!("  {name:<20}{:>22}{:>22}{ratio:>9}\n", show(one), show(other)));
     }
     for result in [first, second] {
-        for sentence in &result.invalid {
+        for sentence in &result.judgement.invalid {
             text.push_str(&colors.red(&format!("INVALID: {}: {sentence}\n", result.target)));
         }
     }
@@ -199,9 +199,9 @@ fn rows() -> Vec<Row> {
         "records/s",
         Box::new(|result| Some(result.rates.acknowledged_per_s)),
     ));
-    let requests = |result: &RunResult| Some(result.packing()?.per_s);
+    let requests = |result: &RunResult| Some(result.packing?.per_s);
     rows.push(("request rate".into(), "requests/s", Box::new(requests)));
-    let batch = |result: &RunResult| Some(result.packing()?.records_per_batch);
+    let batch = |result: &RunResult| Some(result.packing?.records_per_batch);
     rows.push(("batch".into(), "records", Box::new(batch)));
     let cpu = |result: &RunResult| result.server.cpu_us_per_record;
     rows.push(("server CPU a record".into(), "us", Box::new(cpu)));

@@ -20,7 +20,7 @@ use crate::generator::{Job, Options, addresses};
 use crate::host::HostFacts;
 use crate::output;
 use crate::page::watch::{self, watch};
-use crate::page::{run_page_with, run_png};
+use crate::page::{run_page, run_png};
 use crate::report::{Colors, report};
 use crate::result::RunResult;
 use crate::scenario::Scenario;
@@ -209,7 +209,7 @@ impl Run {
             }
         }
         let mut files = output::files(&result, &measured);
-        files.push(("index.html".into(), run_page_with(&result, &agents).into_bytes()));
+        files.push(("index.html".into(), run_page(&result, &agents).into_bytes()));
         // An empty list replaces that of an earlier result.
         if !agents.is_empty() || directory.join("agents.json").exists() {
             let json = serde_json::to_vec_pretty(&agents).expect("plain values");
@@ -224,7 +224,7 @@ impl Run {
             output::write(&directory, vec![(PICTURE.into(), png)]).map_err(Failure::Failed)?;
         }
         let out = directory.display();
-        match result.invalid.len() {
+        match result.judgement.invalid.len() {
             0 => Ok(()),
             1 => Err(Failure::Invalid(format!("the result in {out} is invalid"))),
             count => Err(Failure::Invalid(format!(

@@ -15,7 +15,6 @@ use crate::result::RunResult;
 use crate::search::Search;
 use crate::terminal::{micros, thousands};
 use crate::units::{Rate, Span};
-use crate::validity::{blames_the_disk, blames_the_generator};
 
 /// Find the highest rate at which a target keeps its latency below a bound.
 ///
@@ -138,7 +137,7 @@ impl Sweep {
     fn step(&self, rate: f64, bound_us: f64, result: &RunResult) -> Step {
         let latency = &result.produce_latency_us;
         let holds = judge(result, bound_us) == Found::Holds;
-        let verdict = match (holds, result.invalid.first()) {
+        let verdict = match (holds, result.judgement.invalid.first()) {
             (true, None) => "holds".to_owned(),
             (true, Some(reason)) => format!("holds, but the measurement is invalid: {reason}"),
             (false, Some(reason)) => format!("does not hold: {reason}"),
@@ -178,7 +177,7 @@ enum Found {
 /// A disturbance only adds latency, so a rate that keeps the bound despite one holds.
 fn judge(result: &RunResult, bound_us: f64) -> Found {
     match result.shortfall() {
-        Some(why) if blames_the_generator(&why) || blames_the_disk(&why) => Found::OtherLimit,
+        Some(why) if why.cause.limits_the_run() => Found::OtherLimit,
         Some(_) => Found::Limit,
         None if result.produce_latency_us.p99 <= bound_us => Found::Holds,
         None if result.is_disturbed() => Found::Disturbed,

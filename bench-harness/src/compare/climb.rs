@@ -23,7 +23,7 @@ use crate::scenario::Scenario;
 use crate::search::Search;
 use crate::terminal::thousands;
 use crate::units::Rate;
-use crate::validity::{blames_the_disk, blames_the_generator};
+use crate::validity::Problem;
 
 /// The share of its own maximum at which a load with keys and three groups begins. Nearly every
 /// record is a batch, which two followers and three groups fetch.
@@ -33,7 +33,7 @@ const FAN_OUT_SHARE: f64 = 0.025;
 pub(super) fn run(runner: &Runner, report: &mut Report) -> Result<(), String> {
     let (plan, brokers) = (runner.plan, runner.contenders);
     for broker in brokers {
-        report.comparison.warm_ups.push(preheat::flat_out(plan, broker)?);
+        report.warm_ups.push(preheat::flat_out(plan, broker)?);
         plan.progress.complete(forecast::first_warm_up(plan));
     }
     runner.restart_clock();
@@ -95,7 +95,7 @@ fn measure_rates(
             let maximum_per_s = report.defaults.slower_maximum(Shape::Maximum);
             let share = Some(Share { first: STEADY_SHARE, maximum_per_s });
             sentence =
-                sizing::fit(runner, (&mut step, share), series, &report.comparison.warm_ups)?;
+                sizing::fit(runner, (&mut step, share), series, &report.warm_ups)?;
             output::write(&plan.out, vec![plan.scenario_file(&step.scenario)])?;
         }
         if let Rate::PerSecond(rate) = step.scenario.rate {
@@ -167,11 +167,11 @@ fn measure_shape(
     if matches!(shape, Shape::OneAtATime | Shape::FanOut | Shape::Production) {
         let share = Share { first: FAN_OUT_SHARE, maximum_per_s: None };
         let load = (&mut step, (shape != Shape::OneAtATime).then_some(share));
-        sentence = sizing::fit(runner, load, &series, &report.comparison.warm_ups)?;
+        sentence = sizing::fit(runner, load, &series, &report.warm_ups)?;
     }
     let mut shaped = Shaped { shape, title: shape.title(&step.scenario), level: None, skipped };
     let mut all = Vec::from_iter(series.into_iter().map(Turns::new));
-    let outcome = runner.measure(&step, &mut all, &report.comparison.warm_ups);
+    let outcome = runner.measure(&step, &mut all, &report.warm_ups);
     let measured: Vec<_> = all.iter().filter(|turns| !turns.runs.is_empty()).collect();
     shaped.level = level(plan, &step, DEFAULT, &measured);
     shaped.level.iter_mut().for_each(|level| level.rate_sentence = sentence.clone());
@@ -220,7 +220,7 @@ fn series<'a>(plan: &Plan, brokers: &'a [Contender]) -> Vec<Series<'a>> {
 fn climb(
     runner: &Runner,
     series: &[Series<'_>],
-    (mut ladders, mut problems): (Ladders, Vec<Option<String>>),
+    (mut ladders, mut problems): (Ladders, Vec<Option<Problem>>),
     report: &mut Report,
 ) -> Result<(), String> {
     let plan = runner.plan;
@@ -264,7 +264,7 @@ fn climb(
     for (at, (search, problem)) in ladders.searches.into_iter().zip(problems).enumerate() {
         let is_time_up =
             late.contains(&at) && search.lowest_failed().is_none() || search.next_rate().is_some();
-        add_limit(plan, &series[at], (search, is_time_up), problem.as_deref(), report);
+        add_limit(plan, &series[at], (search, is_time_up), problem.as_ref(), report);
     }
     Ok(())
 }
@@ -274,24 +274,26 @@ fn add_limit(
     plan: &Plan,
     series: &Series<'_>,
     (search, is_time_up): (Search, bool),
-    problem: Option<&str>,
+    problem: Option<&Problem>,
     report: &mut Report,
 ) {
     let (target, durability) = (series.broker.name.clone(), series.durability.to_string());
     let prefix = format!("{target}: ");
     // The remedy after the semicolon is for a run at one rate.
-    let cause = problem.and_then(|problem| problem.trim_start_matches(&prefix).split(';').next());
+    let cause = problem.and_then(|it| {
+Some(it.cause.with(it.sentence.trim_start_matches(&prefix).split(';').next()?))
+});
     let time_up = plan.within.filter(|_| is_time_up);
-    let sentence = format!("{prefix}{}", ladder::sentence(&search, cause, time_up));
+    let sentence = format!("{prefix}{}", ladder::sentence(&search, cause.as_ref(), time_up));
     plan.detail(&format!("{durability}: {sentence}"));
-    let ends = &mut report.comparison.ends;
+    let ends = &mut report.ends;
     match ends.iter_mut().find(|end| end.durability == durability) {
         Some(end) => end.sentence = format!("{}. {sentence}", end.sentence),
         None => ends.push(End { durability, sentence: sentence.clone() }),
     }
     if series.is_default {
         let is_lower_bound = time_up.is_some()
-            || problem.is_none_or(|why| blames_the_generator(why) || blames_the_disk(why));
+            || problem.is_none_or(|why| why.cause.limits_the_run());
         let sustained_per_s = search.highest();
         let failed = search.lowest_failed().filter(|_| !plan.is_strict);
         let noise = failed.and_then(|rate| report.defaults.noise_at(&target, rate));
@@ -312,9 +314,9 @@ fn measure<'a>(
     step: &Step,
     series: impl Iterator<Item = Series<'a>>,
     report: &mut Report,
-) -> Result<Vec<Option<String>>, String> {
+) -> Result<Vec<Option<Problem>>, String> {
     let mut all: Vec<Turns<'_>> = series.map(Turns::new).collect();
-    let outcome = runner.measure(step, &mut all, &report.comparison.warm_ups);
+    let outcome = runner.measure(step, &mut all, &report.warm_ups);
     let measured = || all.iter().filter(|turns| !turns.runs.is_empty());
     let defaults: Vec<_> = measured().filter(|turns| turns.series.is_default).collect();
     let defaults = level(runner.plan, step, DEFAULT, &defaults);

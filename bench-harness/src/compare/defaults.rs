@@ -10,6 +10,7 @@ use super::noise::Noise;
 use super::{Judged, Level, Shape, Shaped};
 use crate::floor::Floor;
 use crate::terminal::thousands;
+use crate::validity::Cause;
 
 /// The `durability` of a level whose sides each run at their default.
 pub(crate) const DEFAULT: &str = "default";
@@ -160,7 +161,7 @@ impl Defaults {
     pub(crate) fn notes(&self) -> Vec<String> {
         let mut notes: Vec<_> = self.limits.iter().map(|limit| limit.sentence.clone()).collect();
         for side in self.flat_out.iter().flat_map(|level| &level.sides) {
-            let saturated = side.warnings.iter().find(|warning| warning.contains("saturated"));
+            let saturated = side.judgement.warning(Cause::GeneratorSaturated);
             let problems = side.own_problems().chain(saturated);
             notes.extend(
                 problems.map(|problem| format!("{} at the {MAXIMUM}: {problem}", side.target)),

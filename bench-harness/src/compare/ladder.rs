@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use crate::search::Search;
 use crate::terminal::thousands;
 use crate::units::Span;
-use crate::validity::blames_the_generator;
+use crate::validity::Problem;
 
 /// A rate that is derived from a measured one: to two digits, and at least 10 records/s.
 pub(super) fn rounded(rate: f64) -> f64 {
@@ -55,8 +55,9 @@ fn next_step(searches: &[Search]) -> Option<(f64, Vec<usize>)> {
 
 /// What the climb found. `problem` is why the lowest rate that did not hold did not; `time_up` is
 /// the time that was given, where it was up before the ladder's end.
-pub(super) fn sentence(search: &Search, problem: Option<&str>, time_up: Option<Span>) -> String {
-    let problem = problem.unwrap_or("the reason is unknown");
+pub(super) fn sentence(search: &Search, problem: Option<&Problem>, time_up: Option<Span>) -> String {
+    let is_generator = problem.is_some_and(|it| it.cause.is_generator());
+    let problem = problem.map_or("the reason is unknown", |it| &it.sentence);
     let failed = search.lowest_failed();
     let mut sentence = match (search.highest(), failed) {
         (Some(held), Some(failed)) => {
@@ -68,7 +69,7 @@ pub(super) fn sentence(search: &Search, problem: Option<&str>, time_up: Option<S
         }
         (None, None) => "no rate was tried".to_owned(),
     };
-    if failed.is_some() && blames_the_generator(problem) {
+    if failed.is_some() && is_generator {
         sentence.push_str(
             ". At that rate the load generator was at its limit: give it more CPUs, and the \
              brokers may sustain more",
@@ -94,6 +95,7 @@ pub(super) fn sentence(search: &Search, problem: Option<&str>, time_up: Option<S
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::validity::Cause;
 
     /// Climbs where rates up to `limit` hold: what was tried, and the ladder in the end.
     fn climb(limit: f64) -> (Vec<f64>, Search) {
@@ -165,13 +167,14 @@ mod tests {
     fn it_says_what_it_found() {
         let minute = Some(Span(std::time::Duration::from_secs(60)));
         let (_, found) = climb(20_000.0);
-        let slow = Some("kafka: the target does not sustain the rate");
+        let slow = Cause::Other.with("kafka: the target does not sustain the rate");
+let slow = Some(&slow);
         assert_eq!(
             sentence(&found, slow, None),
             "17,000 records/s held; 23,000 did not: kafka: the target does not sustain the rate"
         );
-        let busy = Some("kafka: a core of the generator was saturated");
-        let text = sentence(&found, busy, minute);
+        let busy = Cause::GeneratorSaturated.with("kafka: a core of the generator was saturated");
+        let text = sentence(&found, Some(&busy), minute);
         assert!(text.contains("the load generator was at its limit"), "{text}");
         let end = "The time limit (60s) was reached before the rates in between were tried";
         assert!(text.ends_with(end), "{text}");

@@ -80,7 +80,7 @@ pub(crate) use shapes::{
     JAVA_BUFFER, JAVA_LINGER, STEADY_PARTITIONS, Shape, Shaped, table as shapes_table,
 };
 pub use summary::summary;
-pub(crate) use summary::{picture, summary_with};
+pub(crate) use summary::{picture, summary};
 pub(crate) use terms::terms;
 pub use warm::WarmUp;
 
@@ -148,7 +148,7 @@ pub(crate) struct Plan {
 }
 
 /// Who runs where.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Placement {
     /// The CPUs that both brokers are pinned to.
     pub brokers: Vec<usize>,
@@ -205,45 +205,6 @@ fn list(cpus: &[usize]) -> String {
     cpus.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
-/// What came of it, as `compare.json` holds it.
-#[derive(Clone, Debug, Serialize)]
-pub struct Comparison {
-    /// Whether every run was valid.
-    pub valid: bool,
-    /// Why it ended early, if it did. What is here was measured before.
-    pub stopped: Option<String>,
-    /// Runs of each broker at each durability.
-    pub rounds: usize,
-    /// Who ran where.
-    pub placement: Placement,
-    /// Where it was measured.
-    pub host: HostFacts,
-    /// What was typed to get this.
-    pub command: String,
-    /// What each broker had done before the first round.
-    pub warm_ups: Vec<WarmUp>,
-    /// By durability, and by rate where there are several.
-    pub levels: Vec<Level>,
-    /// Where each ladder of rates ended, and why.
-    pub ends: Vec<End>,
-}
-
-impl Comparison {
-    /// The names of the brokers that have results, in the order of `--target`.
-    pub(crate) fn targets(&self) -> Vec<&str> {
-        let sides = self.levels.iter().flat_map(|level| &level.sides);
-        let mut names = Vec::new();
-        // A comparison that ended early may have only shapes.
-        let warmed = self.warm_ups.iter().filter(|_| self.levels.is_empty()).map(|it| &it.target);
-        for name in sides.map(|side| &side.target).chain(warmed).map(String::as_str) {
-            if !names.contains(&name) {
-                names.push(name);
-            }
-        }
-        names.sort_by_key(|name| self.warm_ups.iter().position(|it| it.target == *name));
-        names
-    }
-}
 
 /// Where a ladder of rates ended.
 #[derive(Clone, Debug, Serialize)]
@@ -285,23 +246,16 @@ pub(crate) fn run(plan: &Plan, publish: &dyn Fn(&Report)) -> Result<Report, Stri
     let remote = plan.clusters.iter().find_map(|cluster| cluster.fleet.broker_host());
     let host = remote.unwrap_or_else(|| HostFacts::read(&plan.work[0]));
     let outcome = start(plan, &host).and_then(|brokers| {
-        let comparison = Comparison {
-            valid: false,
-            stopped: None,
+        let mut report = Report {
             rounds: plan.rounds,
             placement: plan.placement.clone(),
             host: host.clone(),
             command: plan.command.clone(),
-            warm_ups: Vec::new(),
-            levels: Vec::new(),
-            ends: Vec::new(),
-        };
-        let mut report = Report {
             brokers: plan.brokers,
             is_production: plan.is_production,
             has_long_trials: watch::is_long(&plan.scenario),
             setup: plan.setup(&host),
-            ..comparison.into()
+            ..Report::default()
         };
         let contenders = plan.contenders(&brokers)?;
         report.hardware.extend(contenders.iter().map(|it| (it.name.clone(), it.hardware(&host))));
@@ -584,7 +538,7 @@ impl Plan {
         if ran_out.is_some()
             && (measured.stopped.is_some() || measured.counts.unacknowledged.all > 0)
         {
-            measured.stopped = ran_out;
+            (measured.stopped, measured.is_disk_full) = (ran_out, true);
         }
         if let Some(load) = host.during(measured.started_ms, measured.window) {
             outcome.host_load = load;

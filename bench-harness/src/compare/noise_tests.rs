@@ -4,7 +4,7 @@ use super::obstacles::Circumstances;
 use super::verdict_tests::{assert_said_everywhere, judge, report, run};
 use super::{Judged, Limit, Run, Shape, Shaped, WarmUp};
 use crate::brokers::HostLoad;
-use crate::page::page_with;
+use crate::page::page;
 use crate::result::RunResult;
 use crate::validity::tests::result_of;
 
@@ -49,7 +49,7 @@ fn a_lead_that_survives_the_noise_is_marked_and_trusted_but_not_valid() {
     let json = report.to_json();
     assert!(json["trusted"] == true && json["valid"] == false);
     assert_eq!(json["levels"][0]["sides"][1]["valid"], false);
-    assert!(!page_with(&report).contains("These results are invalid"));
+    assert!(!page(&report).contains("These results are invalid"));
 }
 
 #[test]
@@ -153,7 +153,7 @@ fn a_handicap_without_a_bound_allows_only_the_lead_of_that_broker() {
     let limited = |rate| {
         let level = judged(1, |_, run| {
             run.0.rates.acknowledged_per_s = rate;
-            run.0.warnings.push("a core of the generator was saturated".into());
+            run.0.judgement.warn(crate::validity::Cause::GeneratorSaturated, "saturated");
         });
         level.word(RATE)
     };
@@ -224,7 +224,7 @@ fn too_few_samples_void_only_the_percentiles_that_need_more() {
     assert_eq!(["produce p99", "produce p99.9"].map(|it| level.word(it)), [LEADS, "no conclusion"]);
     let report = report(level);
     assert_eq!(report.table()[3], ["1,000/s: produce p99.9", "–", "–", "too few samples"]);
-    assert!(!page_with(&report).contains("<td>produce p99.9</td>"));
+    assert!(!page(&report).contains("<td>produce p99.9</td>"));
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use super::warm::{WarmUp, fell_over_the_rounds};
 use super::worst_case::Trials;
 use crate::result::RunResult;
-use crate::validity::{PROXY_COSTS, READERS_BEHIND};
+use crate::validity::Cause;
 
 /// Above this share of its CPUs, a broker's latencies are those of a queue.
 pub(super) const SATURATED_SHARE: f64 = 0.8;
@@ -74,7 +74,7 @@ pub(super) fn find(
     let fastest = sides.iter().map(|side| side.rates.acknowledged_per_s).fold(0.0, f64::max);
     for (at, side) in sides.iter().enumerate() {
         let name = &side.target;
-        let warns = |part: &str| side.warnings.iter().any(|warning| warning.contains(part));
+        let warns = |cause| side.judgement.warning(cause).is_some();
         let mut add = |effect, reason| found.push(Obstacle { reason, effect });
         if !side.valid {
             let effect = side.shortfall().map_or(Effect::Bounded, |_| Effect::Void);
@@ -83,14 +83,14 @@ pub(super) fn find(
         if circumstances.trials.get(at).is_some_and(|trials| trials.lacks_samples(figure)) {
             add(Effect::Void, format!("the trials of {name} had too few samples"));
         }
-        if warns(READERS_BEHIND) {
+        if warns(Cause::ReadersBehind) {
             add(Effect::Void, format!("the readers of {name} fell behind"));
         }
         // If the generator held back only the faster broker, that one is ahead all the more. But
         // their rates are then not known to be equal.
         let is_affected = side.rates.acknowledged_per_s < fastest
             || circumstances.weighs_noise && unit == "records/s";
-        if warns("generator was saturated") && is_affected {
+        if warns(Cause::GeneratorSaturated) && is_affected {
             add(Effect::Handicap(at), format!("the load generator limited {name}"));
         }
     }
@@ -133,8 +133,7 @@ fn of_unit(unit: &str, sides: &[RunResult], circumstances: &Circumstances) -> Ve
     let void = |reason: &str| vec![Obstacle { reason: reason.into(), effect: Effect::Void }];
     let is_closed_loop = sides.iter().any(|side| side.rates.asked_per_s.is_none());
     let has_queue = sides.iter().any(RunResult::measures_queueing);
-    let mut warnings = sides.iter().flat_map(|side| &side.warnings);
-    let has_proxy = warnings.any(|warning| warning.contains(PROXY_COSTS));
+    let has_proxy = sides.iter().any(|side| side.judgement.warning(Cause::ProxyCosts).is_some());
     match unit {
         "us" if has_queue => void("latencies at the maximum rate mostly measure queueing"),
         // With one record at a time, even a busy broker has no queue.

@@ -10,6 +10,7 @@ use crate::result::{
 };
 use crate::server::ServerUse;
 use crate::verify::Faults;
+use crate::validity::{Judgement, Problem};
 
 /// A run with what was measured.
 pub(crate) type Run = (RunResult, Measured);
@@ -33,10 +34,13 @@ pub(crate) fn pool(runs: &[Run]) -> RunResult {
     generator.busiest_core =
         results().filter_map(|result| result.generator.busiest_core).reduce(f64::max);
     generator.blocked_s = results().map(|result| result.generator.blocked_s).sum();
-    let mut pooled = RunResult {
+    RunResult {
         valid: results().all(|result| result.valid),
-        invalid: by_round(runs, |result| &result.invalid),
-        warnings: by_round(runs, |result| &result.warnings),
+        judgement: Judgement {
+            invalid: by_round(runs, |judgement| &judgement.invalid),
+            warnings: by_round(runs, |judgement| &judgement.warnings),
+        },
+        packing: crate::result::packing(&measured),
         seconds,
         rates,
         records: records(runs),
@@ -56,9 +60,7 @@ pub(crate) fn pool(runs: &[Run]) -> RunResult {
         produce_curve: curve(&measured.total.produce),
         end_to_end_curve: curve(&measured.total.end_to_end),
         ..first.clone()
-    };
-    pooled.set_packing(&measured);
-    pooled
+    }
 }
 
 fn weighted(runs: &[Run], of: impl Fn(&RunResult) -> f64) -> f64 {
@@ -66,10 +68,10 @@ fn weighted(runs: &[Run], of: impl Fn(&RunResult) -> f64) -> f64 {
 }
 
 /// The sentences of each round, with its number.
-fn by_round(runs: &[Run], of: impl Fn(&RunResult) -> &Vec<String>) -> Vec<String> {
+fn by_round(runs: &[Run], of: impl Fn(&Judgement) -> &Vec<Problem>) -> Vec<Problem> {
     let numbered = (1..).zip(runs);
     let sentences = numbered.flat_map(|(round, (result, _))| {
-        of(result).iter().map(move |sentence| format!("round {round}: {sentence}"))
+        of(&result.judgement).iter().map(move |problem| problem.at(format!("round {round}")))
     });
     sentences.collect()
 }

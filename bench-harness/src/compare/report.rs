@@ -7,18 +7,32 @@ use serde::Serialize;
 use super::java::JavaCheck;
 use super::noise::Noise;
 use super::settling::Settling;
-use super::{Comparison, Defaults, Judged, Shaped};
+use super::{Defaults, End, Judged, Placement, Shaped, WarmUp};
+use crate::host::HostFacts;
 use crate::result::RunResult;
 use crate::terminal::micros;
 
 /// The content of `compare.json`.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 pub(crate) struct Report {
-    #[serde(flatten)]
-    pub(crate) comparison: Comparison,
-    /// The levels of `comparison` with their verdicts, which take their place in the file.
-    #[serde(skip)]
+    /// Whether every run was valid.
+    pub(crate) valid: bool,
+    /// Why it ended early, if it did. What is here was measured before.
+    pub(crate) stopped: Option<String>,
+    /// Runs of each broker at each durability.
+    pub(crate) rounds: usize,
+    /// Who ran where.
+    pub(crate) placement: Placement,
+    /// Where it was measured.
+    pub(crate) host: HostFacts,
+    /// What was typed to get this.
+    pub(crate) command: String,
+    /// What each broker had done before the first round.
+    pub(crate) warm_ups: Vec<WarmUp>,
+    /// By durability, and by rate where there are several.
     pub(crate) levels: Vec<Judged>,
+    /// Where each ladder of rates ended, and why.
+    pub(crate) ends: Vec<End>,
     /// Whether the verdicts can be trusted. Unlike `valid`, it allows for a noisy host.
     pub(crate) trusted: bool,
     /// The number of nodes of each kind.
@@ -43,29 +57,22 @@ pub(crate) struct Report {
     pub(crate) has_long_trials: bool,
 }
 
-impl From<Comparison> for Report {
-    fn from(comparison: Comparison) -> Self {
-        let levels = comparison.levels.iter().cloned().map(Judged::from).collect();
-        let (defaults, java_producer, settling, setup) = Default::default();
-        let trusted = comparison.valid;
-        Self {
-            comparison,
-            levels,
-            trusted,
-            brokers: 1,
-            is_production: false,
-            defaults,
-            java_producer,
-            settling,
-            setup,
-            hardware: BTreeMap::new(),
-            is_running: false,
-            has_long_trials: false,
-        }
-    }
-}
-
 impl Report {
+    /// The names of the brokers that have results, in the order of `--target`.
+    pub(crate) fn targets(&self) -> Vec<&str> {
+        let sides = self.levels.iter().flat_map(|level| &level.sides);
+        let mut names = Vec::new();
+        // A comparison that ended early may have only shapes.
+        let warmed = self.warm_ups.iter().filter(|_| self.levels.is_empty()).map(|it| &it.target);
+        for name in sides.map(|side| &side.target).chain(warmed).map(String::as_str) {
+            if !names.contains(&name) {
+                names.push(name);
+            }
+        }
+        names.sort_by_key(|name| self.warm_ups.iter().position(|it| it.target == *name));
+        names
+    }
+
     /// Sorts the levels by durability and rate, and judges the whole.
     pub(super) fn finish(&mut self, stopped: Option<String>) {
         for levels in [&mut self.levels, &mut self.defaults.levels] {
@@ -74,12 +81,10 @@ impl Report {
             });
         }
         let is_faulty = |side: &RunResult| side.records.is_faulty(side.has_unread_records());
-        let comparison = &mut self.comparison;
-        comparison.levels = self.levels.iter().map(|judged| (**judged).clone()).collect();
         let is_whole = stopped.is_none()
             && !self.defaults.shapes.iter().flat_map(Shaped::sides).any(is_faulty);
-        comparison.stopped = stopped;
-        self.comparison.valid = is_whole && self.essential().all(|level| level.is_usable());
+        self.stopped = stopped;
+        self.valid = is_whole && self.essential().all(|level| level.is_usable());
         self.trusted = is_whole && self.essential().all(Judged::is_trusted);
     }
 
@@ -87,7 +92,7 @@ impl Report {
     pub(super) fn so_far(&self) -> Self {
         let mut copy = Self { is_running: true, ..self.clone() };
         copy.finish(None);
-        (copy.comparison.valid, copy.trusted) = (false, false);
+        (copy.valid, copy.trusted) = (false, false);
         copy
     }
 
@@ -108,7 +113,7 @@ impl Report {
     /// The most MB/s that the drives of `target` were seen to write. Brokers that the comparison
     /// has started share their drives.
     pub(super) fn proven_megabytes_per_s(&self, target: &str) -> f64 {
-        let (loads, are_shared) = (self.loads(), !self.comparison.placement.brokers.is_empty());
+        let (loads, are_shared) = (self.loads(), !self.placement.brokers.is_empty());
         let sides = loads.iter().flat_map(|(_, level)| level.usage.iter().zip(&level.sides));
         let own = sides.filter(|(_, side)| are_shared || side.target == target);
         own.filter_map(|(usage, _)| usage.drive_megabytes_per_s).fold(0.0, f64::max)
@@ -116,7 +121,6 @@ impl Report {
 
     pub(crate) fn to_json(&self) -> serde_json::Value {
         let mut json = serde_json::to_value(self).expect("plain values");
-        json["levels"] = serde_json::to_value(&self.levels).expect("plain values");
         json["conclusions"] = self.conclusions().into_iter().chain(self.noise_sentence()).collect();
         json["table"] = self.table().into();
         json

@@ -15,6 +15,7 @@ use crate::scenario::{CONSUMERS_MAX, PRODUCERS_MAX, Scenario};
 use crate::terminal::{micros, thousands};
 use crate::units::{Rate, Size, Span};
 use crate::workload::{Compression, Keys};
+use crate::validity::Cause;
 
 /// The shapes that vary the steady load share its rate and these partitions, so that their tails
 /// compare.
@@ -393,7 +394,7 @@ impl Shaped {
     pub(crate) fn notes(&self) -> Vec<String> {
         let (title, mut notes) = (&self.title, Vec::from_iter(self.skipped_note()));
         for side in self.sides() {
-            let saturated = side.warnings.iter().find(|warning| warning.contains("saturated"));
+            let saturated = side.judgement.warning(Cause::GeneratorSaturated);
             let problems = side.own_problems().chain(saturated);
             notes.extend(problems.map(|problem| format!("{title}: {}: {problem}", side.target)));
         }

@@ -57,7 +57,6 @@ fn a_trial_that_cannot_fit_is_refused() {
     let huge = "rate = 1000000\nrecord-size = '1MiB'\nwarm-up = '0s'\nduration = '1000s'\n";
     let refusal = checked(huge).expect_err("three petabytes");
     assert!(refusal.starts_with("a trial writes 3,000,000,000 MiB"), "{refusal}");
-    assert!(crate::validity::blames_the_disk(&refusal));
     assert_eq!(checked(&format!("{huge}retention = '4MiB'")), Ok(()));
     assert_eq!(checked("rate = 1"), Ok(()));
 }

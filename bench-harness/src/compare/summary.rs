@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use super::{Comparison, Judged, Level, Report, Shaped, ratios, shapes_table, terms};
+use super::{Judged, Level, Report, Shaped, ratios, shapes_table, terms};
 use crate::page::date;
 use crate::result::RunResult;
 use crate::terminal::thousands;
@@ -12,19 +12,14 @@ use crate::units::Rate;
 const LADDER: [&str; 5] =
     ["produce p50", "produce p99", "produce p99.9", "end to end p99", "broker CPU"];
 
-/// The text.
-pub fn summary(comparison: &Comparison) -> String {
-    summary_with(&comparison.clone().into())
-}
-
 /// The text, led by the brokers' defaults.
-pub(crate) fn summary_with(report: &Report) -> String {
-    let Report { comparison, defaults, setup, .. } = report;
+pub(crate) fn summary(report: &Report) -> String {
+    let Report { defaults, setup, .. } = report;
     let Some(side) = report.essential().next().and_then(|level| level.sides.first()) else {
         return "Nothing was measured.\n".into();
     };
-    let mut text = format!("# {}\n", comparison.targets().join(" beside "));
-    if let Some(stopped) = &comparison.stopped {
+    let mut text = format!("# {}\n", report.targets().join(" beside "));
+    if let Some(stopped) = &report.stopped {
         let _ = write!(text, "\n**It ended early**: {stopped}.\n");
     }
     if report.is_running {
@@ -51,7 +46,7 @@ pub(crate) fn summary_with(report: &Report) -> String {
                 let _ = writeln!(text, "\n{}, {statement}.", capitalized(&level.load()));
             }
         }
-        for end in comparison.ends.iter().filter(|end| end.durability == *durability) {
+        for end in report.ends.iter().filter(|end| end.durability == *durability) {
             let _ = write!(text, "\n{}.\n", capitalized(&end.sentence));
         }
         for level in levels {
@@ -66,7 +61,7 @@ pub(crate) fn summary_with(report: &Report) -> String {
     if let noise @ [_, _, ..] = report.noise_table().as_slice() {
         section("Noise", noise, &report.noise_notes(), &mut text);
     }
-    method(comparison, side, &mut text);
+    method(report, side, &mut text);
     if !setup.is_empty() {
         text.push('\n');
     }
@@ -117,23 +112,23 @@ fn section<const N: usize>(title: &str, rows: &[[String; N]], notes: &[String], 
     }
 }
 
-fn method(comparison: &Comparison, side: &RunResult, text: &mut String) {
+fn method(report: &Report, side: &RunResult, text: &mut String) {
     let setting = |name: &str| side.scenario[name].as_str().unwrap_or("?");
     let _ = writeln!(
         text,
         "\n## Method\n\n`{}`, {}.\n\nOn {}; {}. Records of {} over {} partitions; {} × {} at each \
          rate, in alternating order, each after the drive had settled. Latency is measured from \
          each record's scheduled send time. Every acknowledged record was read back and verified.",
-        comparison.command,
+        report.command,
         date(side.started_ms),
-        comparison.host.sentence(),
-        comparison.placement.sentence,
+        report.host.sentence(),
+        report.placement.sentence,
         setting("record-size"),
         side.scenario["partitions"],
-        comparison.rounds,
+        report.rounds,
         setting("duration"),
     );
-    for warm_up in &comparison.warm_ups {
+    for warm_up in &report.warm_ups {
         let _ = write!(text, "\n{}.\n", capitalized(&warm_up.sentence()));
     }
 }

@@ -36,7 +36,7 @@ impl Report {
     /// The header, and then rows: the load, each broker's value, and the first broker's lead.
     /// Empty if nothing was measured. One broker alone has two columns.
     pub(crate) fn table(&self) -> Vec<Vec<String>> {
-        let (loads, names) = (self.table_loads(), self.comparison.targets());
+        let (loads, names) = (self.table_loads(), self.targets());
         let names = match loads.iter().find(|load| load.level.sides.len() > names.len()) {
             Some(load) => load.level.sides.iter().map(|side| side.target.as_str()).collect(),
             None => names,
@@ -168,7 +168,7 @@ impl Report {
             let reason = shown.find_map(|figure| load.level.obstacle(figure))?;
             Some(format!("no conclusion at {}: {reason}", load.title))
         });
-        let credits = self.comparison.targets().into_iter().filter_map(|name| {
+        let credits = self.targets().into_iter().filter_map(|name| {
             let is_credited = |load: &&Load| load.level.warming_up().iter().any(|of| of == name);
             let titles = Vec::from_iter(loads.iter().filter(is_credited).map(|load| &*load.title));
             (!titles.is_empty()).then(|| format!("{} at: {}", credit(name), titles.join("; ")))
@@ -180,7 +180,7 @@ impl Report {
     /// Counts the stalls that remained in the loads with a fixed rate.
     pub(crate) fn stalls(&self) -> Option<String> {
         let (loads, mut parts) = (self.loads(), Vec::new());
-        for name in self.comparison.targets() {
+        for name in self.targets() {
             let counts = of_broker(&loads, name)
                 .filter_map(|(usage, side)| Some((usage.stalled_seconds?, side.intervals.len())));
             let (stalled, all) = counts.reduce(|sum, one| (sum.0 + one.0, sum.1 + one.1))?;

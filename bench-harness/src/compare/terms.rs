@@ -10,17 +10,17 @@ use crate::terminal::micros;
 pub(crate) fn terms(report: &Report) -> Vec<String> {
     let mut sides: Vec<(&Usage, &RunResult)> = Vec::new();
     let loads = report.loads();
-    for name in report.comparison.targets() {
+    for name in report.targets() {
         sides.extend(of_broker(&loads, name).next());
     }
     let line = |(usage, side): &(&Usage, &RunResult)| {
-        let conditions = side.conditions()?;
+        let conditions = side.conditions.clone()?;
         let cpus = usage.broker_cpus.map(|cpus| cpu_clause(cpus, conditions.brokers));
         let is_named = matches!(&conditions.versions[..], [only] if side.target.starts_with(only));
         let name = if is_named { String::new() } else { format!("{}: ", side.target) };
         Some(format!("{name}{}{}", conditions.sentence(), cpus.unwrap_or_default()))
     };
-    let clusters = Vec::from_iter(sides.iter().filter_map(|(_, side)| side.conditions()));
+    let clusters = Vec::from_iter(sides.iter().filter_map(|(_, side)| side.conditions.clone()));
     let inequality = if let [one, other] = &clusters[..] { one.inequality(other) } else { None };
     sides.iter().filter_map(line).chain(inequality.map(|it| format!("warning: {it}"))).collect()
 }
@@ -57,7 +57,7 @@ pub(super) fn jvm_notes(report: &Report) -> Vec<String> {
             pauses.unwrap_or_default()
         ))
     };
-    report.comparison.targets().into_iter().filter_map(note).collect()
+    report.targets().into_iter().filter_map(note).collect()
 }
 
 /// The results of the broker `name` under each of `loads`.

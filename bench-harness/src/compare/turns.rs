@@ -26,6 +26,7 @@ use crate::scenario::Scenario;
 use crate::terminal::thousands;
 use crate::units::Rate;
 use crate::workload::Durability;
+use crate::validity::{Cause, Problem};
 
 /// A broker that acknowledges less than this share of a rate is overloaded, not unlucky.
 const OVERLOADED_SHARE: f64 = 0.8;
@@ -165,12 +166,12 @@ impl<'a> Turns<'a> {
     }
 
     /// Why one of the runs is invalid.
-    pub(super) fn problem(&self) -> Option<String> {
+    pub(super) fn problem(&self) -> Option<Problem> {
         self.runs.iter().find_map(|(result, _)| result.problem())
     }
 
     /// Why the rate was not sustained in one of the runs.
-    pub(super) fn shortfall(&self) -> Option<String> {
+    pub(super) fn shortfall(&self) -> Option<Problem> {
         self.runs.iter().find_map(|(result, _)| result.shortfall())
     }
 
@@ -443,7 +444,7 @@ impl<'a> Runner<'a> {
             plan.watched(broker, &step.scenario, || take(step.purpose, broker, &job, &options))?;
         let host = broker.fleet.broker_host().unwrap_or_else(|| self.host.clone());
         let mut result = outcome.result(target, (&job, &options), host);
-        result.warnings.extend(unsettled);
+        result.judgement.warnings.extend(unsettled.map(|sentence| Cause::Other.with(sentence)));
         let measured = outcome.measured;
         if let Some(declared) = broker.declared {
             result.durability = declared.to_string();
@@ -521,14 +522,18 @@ fn is_worth_repeating(purpose: Purpose, result: &RunResult, is_host_noisy: bool)
 fn only_a_passing_disturbance_is_measured_away() {
     use crate::validity::tests::{result_of, sound};
 
-    let with = |problem: &str| RunResult { invalid: vec![problem.into()], ..result_of(&sound()) };
-    let late = with("the generator was behind its schedule");
+    let with = |cause| {
+let mut result = result_of(&sound());
+result.judgement.reject(cause, "why");
+result
+};
+    let late = with(Cause::GeneratorLate);
     assert!(is_worth_repeating(Purpose::Base, &late, false));
     assert!(!is_worth_repeating(Purpose::Base, &late, true));
-    let slow = with("the target does not sustain the rate");
+    let slow = with(Cause::Other);
     assert!(!is_worth_repeating(Purpose::Base, &slow, false));
     assert!(is_worth_repeating(Purpose::Higher, &slow, true));
-    assert!(!is_worth_repeating(Purpose::Higher, &with("10 samples are too few"), false));
+    assert!(!is_worth_repeating(Purpose::Higher, &with(Cause::TooFewSamples), false));
 }
 
 #[test]

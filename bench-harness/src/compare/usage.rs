@@ -80,7 +80,7 @@ impl Usage {
 
     /// Its cells in the table of requests and JVMs.
     pub(super) fn request_row(&self, load: String, side: &RunResult) -> [String; 7] {
-        let (packing, jvm) = (side.packing(), self.jvm);
+        let (packing, jvm) = (side.packing, self.jvm);
         let [requests, records, compiler, pauses, pause] = [
             packing.map(|it| thousands(it.per_s)),
             packing.map(|it| format!("{:.1}", it.records_per_batch)),
@@ -114,7 +114,7 @@ impl Usage {
 
     /// The MB/s that the drives must write for all replicas. Unknown with compression.
     fn needed_megabytes_per_s(&self, side: &RunResult) -> Option<f64> {
-        let replicas = side.conditions().map_or(1, |conditions| conditions.replicas.max(1));
+        let replicas = side.conditions.clone().map_or(1, |conditions| conditions.replicas.max(1));
         (side.scenario["compression"] == "none").then_some(self.megabytes_per_s * replicas as f64)
     }
 

@@ -3,15 +3,16 @@
 use super::obstacles::Circumstances;
 use super::worst_case::Trials;
 use super::{
-    Comparison, Judged, Level, Placement, Report, Run, Shape, Shaped, WarmUp, pool, ratios,
-    shapes_table, summary_with,
+    Judged, Level, Placement, Report, Run, Shape, Shaped, WarmUp, pool, ratios,
+    shapes_table, summary,
 };
 use crate::brokers::HostLoad;
 use crate::generator::Drain;
 use crate::host::HostFacts;
-use crate::page::{page_with, report_pictures};
+use crate::page::{page, report_pictures};
 use crate::result::{Drained, RunResult};
 use crate::validity::tests::{result_of, sound};
+use crate::validity::Cause;
 
 /// A trial in which every record takes `ms`.
 pub(super) fn run(name: &str, ms: u64) -> Run {
@@ -46,17 +47,12 @@ fn judged(b_ms: u64, is_warm: bool, change: fn(usize, &mut RunResult)) -> Judged
 }
 
 pub(super) fn report(level: Judged) -> Report {
-    let mut report = Report::from(Comparison {
-        valid: false,
-        stopped: None,
+    let mut report = Report {
+ brokers: 1,
         rounds: 4,
         placement: Placement::of(&[0, 1]),
         host: HostFacts::default(),
-        command: String::new(),
-        warm_ups: Vec::new(),
-        levels: Vec::new(),
-        ends: Vec::new(),
-    });
+..Report::default() };
     (report.levels, report.defaults.levels) = (vec![level.clone()], vec![level]);
     report.finish(None);
     report
@@ -65,7 +61,7 @@ pub(super) fn report(level: Judged) -> Report {
 /// Asserts that `cell` is in or below the table that the page and the summary open with, and that
 /// `text` is among their verdicts, in `compare.json`, and in the pictures of the produce latency.
 pub(super) fn assert_said_everywhere(report: &Report, cell: &str, text: &str) {
-    let (page, summary) = (page_with(report), summary_with(report));
+    let (page, summary) = (page(report), summary(report));
     for top in [page.split("<figure>").next(), summary.split("\n![]").next()] {
         assert!(top.is_some_and(|top| top.contains(cell)), "not {cell:?} in {top:?}");
     }
@@ -115,17 +111,18 @@ fn a_cold_broker_prevents_a_conclusion() {
         "no conclusion, because b was not warm",
     );
     assert_eq!(report.table()[1][3], "3.00× (3.00–3.00) no conclusion");
-    assert!(!page_with(&report).contains("ahead is"));
+    assert!(!page(&report).contains("ahead is"));
 }
 
 #[test]
 fn an_invalid_trial_is_marked_and_a_pausing_host_is_reported_once() {
     let report = report(judged(3, true, |_, run| {
-        (run.valid, run.invalid) = (false, vec!["the generator was behind its schedule".into()]);
+        run.valid = false;
+run.judgement.reject(Cause::GeneratorLate, "the generator was behind its schedule");
     }));
     assert_said_everywhere(&report, "1.00 ms (invalid)", "a had an invalid trial (disturbed)");
     assert!(!report.trusted);
-    let summary = summary_with(&report);
+    let summary = summary(&report);
     assert_eq!(summary.matches("host disturbed 1 of 2 results").count(), 1, "{summary}");
     assert!(!summary.contains("behind its schedule"), "{summary}");
 }
@@ -135,13 +132,13 @@ fn each_obstacle_is_named() {
     let said = |change| judged(3, true, change).statements(&["produce p99"]).concat();
     let falling = said(|round, run| run.server.cpu_us_per_record = Some(9.0 - round as f64));
     assert!(falling.ends_with("a was still warming up in the rounds"), "{falling}");
-    let behind = said(|_, run| run.warnings.push(crate::validity::READERS_BEHIND.into()));
+    let behind = said(|_, run| run.judgement.warn(Cause::ReadersBehind, "behind"));
     assert!(behind.ends_with("the readers of a fell behind"), "{behind}");
     let busy = said(|_, run| run.server.cpu_cores = Some(0.86));
     assert!(busy.ends_with("a used 86 % of its CPUs"), "{busy}");
     let limited = said(|_, run| {
         run.rates.acknowledged_per_s = 500.0;
-        run.warnings.push("a core of the generator was saturated".into());
+        run.judgement.warn(Cause::GeneratorSaturated, "saturated");
     });
     assert!(limited.ends_with("the load generator limited a"), "{limited}");
 }

@@ -450,6 +450,7 @@ fn gather(intervals: Vec<Interval>, ends: Vec<End>, snapshots: Vec<Snapshot>) ->
         durability: None,
         driver: None,
         stopped: None,
+        is_disk_full: false,
         first_error: ends.into_iter().find_map(|end| end.first_error),
     }
 }

@@ -145,6 +145,9 @@ pub struct Measured {
     pub driver: Option<String>,
     /// Why it ended before its time.
     pub stopped: Option<String>,
+    /// It has failed because the drive of a broker that the comparison started was full.
+    #[serde(skip)]
+    pub is_disk_full: bool,
     /// The first error of a producer or reader, followed by that of deleting the run's topics.
     pub first_error: Option<String>,
 }

@@ -69,7 +69,7 @@ impl Figures {
         Self {
             scenario: scenario.to_owned(),
             valid: pooled.valid,
-            invalid: pooled.invalid.clone(),
+            invalid: pooled.judgement.reasons(),
             durability: pooled.durability.clone(),
             rounds: rounds.len(),
             records: pooled.records.acknowledged,

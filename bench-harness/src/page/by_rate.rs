@@ -9,7 +9,6 @@ use crate::percentiles::Percentiles;
 use crate::result::RunResult;
 use crate::terminal::megabytes;
 use crate::units::Span;
-use crate::validity::blames_the_generator;
 
 const TITLE_HEIGHT: f64 = 36.0;
 const GAP: f64 = 10.0;
@@ -69,7 +68,7 @@ fn row((title, prefix, of): Kind, levels: &[Judged], brokers: &[&RunResult]) -> 
 
 /// A broker's name with its release.
 fn name(side: &RunResult) -> String {
-    let (target, versions) = (&side.target, side.conditions().unwrap_or_default().versions);
+    let (target, versions) = (&side.target, side.conditions.clone().unwrap_or_default().versions);
     match versions.join(" and ") {
         release if target.starts_with(&release) => target.clone(),
         release if release.starts_with(target) => release,
@@ -80,7 +79,7 @@ fn name(side: &RunResult) -> String {
 /// The load, the clusters and the hardware. What differs between the brokers has a line for each.
 fn subtitle(report: &Report, brokers: &[&RunResult]) -> Vec<String> {
     let hardware = |side: &RunResult| report.hardware.get(&side.target).cloned();
-    let cluster = |side: &RunResult| side.conditions().map(|it| it.without_versions());
+    let cluster = |side: &RunResult| side.conditions.clone().map(|it| it.without_versions());
     let lines = |part: &dyn Fn(&RunResult) -> Option<String>| {
         let all = Vec::from_iter(brokers.iter().filter_map(|it| Some((&it.target, part(it)?))));
         match all.windows(2).all(|pair| pair[0].1 == pair[1].1) {
@@ -158,7 +157,7 @@ fn footnotes(report: &Report, levels: &[Judged]) -> Vec<String> {
             side.records.is_faulty(side.has_unread_records())
         }),
         of_brokers("At some rates, the load generator limited", &|_, side| {
-            side.shortfall().is_some_and(|why| blames_the_generator(&why))
+            side.shortfall().is_some_and(|why| why.cause.is_generator())
         }),
         of_brokers("At some rates, only the page cache took the load of", &|level, side| {
             report.is_burst(level, &side.target)
@@ -167,7 +166,7 @@ fn footnotes(report: &Report, levels: &[Judged]) -> Vec<String> {
         levels.iter().any(|it| it.is_noisy).then(|| "The host was noisy.".into()),
         (!levels.iter().all(|it| it.has_samples("produce p99.9")))
             .then(|| "Percentiles with too few samples are left out: p99.9 needs 50,000.".into()),
-        report.comparison.stopped.as_ref().map(|_| "The comparison ended early.".into()),
+        report.stopped.as_ref().map(|_| "The comparison ended early.".into()),
         report.is_running.then(|| "The comparison had not ended.".into()),
     ];
     let shortest = sides().map(|it| it.1.duration()).min().unwrap_or_default();
@@ -186,7 +185,7 @@ fn footnotes(report: &Report, levels: &[Judged]) -> Vec<String> {
 
 #[test]
 fn the_picture_states_its_conditions_and_marks_a_rate_that_was_not_held() {
-    use crate::compare::{Comparison, Level, Placement};
+    use crate::compare::{Level, Placement};
     use crate::conditions::Conditions;
     use crate::validity::tests::{result_of, sound};
 
@@ -205,22 +204,20 @@ fn the_picture_states_its_conditions_and_marks_a_rate_that_was_not_held() {
             RunResult { target: target.into(), durability: "disk".into(), ..result_of(&measured) };
         (side.rates.asked_per_s, side.scenario["record-size"]) = (Some(rate), "1000B".into());
         side.end_to_end_latency_us = side.produce_latency_us;
-        side.invalid.extend((!is_held).then(|| "the target does not sustain the rate".into()));
+        side.judgement.invalid.extend((!is_held).then(|| crate::validity::Cause::Other.with("too slow")));
         side
     };
     let level =
         |rate, holds| Level::of_two([side("a", 3, rate, true), side("<b>", 5, rate, holds)]);
-    let mut report = Report::from(Comparison {
+    let mut report = Report {
+ brokers: 1,
+ trusted: true,
         valid: true,
-        stopped: None,
         rounds: 1,
         placement: Placement::of(&[0]),
         host: crate::host::HostFacts::default(),
-        command: String::new(),
-        warm_ups: Vec::new(),
-        levels: vec![level(200e3, true), level(800e3, false)],
-        ends: Vec::new(),
-    });
+        levels: vec![level(200e3, true).into(), level(800e3, false).into()],
+ ..Report::default() };
     report.hardware.extend(["a", "<b>"].map(|name| (name.into(), "96 CPUs".into())));
     let svg = figure(&report, &report.levels);
     let count = |part: &str| svg.matches(part).count();

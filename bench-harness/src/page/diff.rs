@@ -15,7 +15,7 @@ pub(crate) fn diff_page(level: &Judged, notes: &[String]) -> String {
     let title = title(level);
     let mut body = format!("<h1>{}</h1>\n<ul>\n{}</ul>\n", escape(&title), list(notes.to_vec()));
     let problems = level.sides.iter().flat_map(|side| {
-        side.invalid.iter().map(|sentence| format!("{}: {sentence}", side.target))
+        side.judgement.invalid.iter().map(|sentence| format!("{}: {sentence}", side.target))
     });
     let problems = list(problems.collect());
     if !problems.is_empty() {

@@ -9,7 +9,7 @@ use crate::units::Rate;
 /// The section of `levels`, which are of one durability.
 pub(super) fn ladder(levels: &[Judged], report: &Report) -> String {
     let mut html = format!("<section>\n{}", heading(&levels[0]));
-    for end in report.comparison.ends.iter().filter(|end| end.durability == levels[0].durability) {
+    for end in report.ends.iter().filter(|end| end.durability == levels[0].durability) {
         html.push_str(&format!("<p>The highest rate: {}.</p>\n", escape(&end.sentence)));
     }
     // The picture that the page opens with is not repeated, nor one of its brokers alone.

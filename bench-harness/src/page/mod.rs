@@ -25,7 +25,7 @@ mod text;
 mod trend;
 pub(crate) mod watch;
 
-use crate::compare::{Comparison, Judged, Level, Report};
+use crate::compare::{Judged, Level, Report};
 use crate::floor::Floor;
 use crate::output::Named;
 use crate::result::{Point, RunResult};
@@ -43,7 +43,7 @@ pub(crate) use pictures::report_pictures;
 pub(crate) use text::date;
 
 pub(crate) use png::check_png;
-pub(crate) use run::run_page_with;
+pub(crate) use run::run_page;
 pub use run::{run_page, run_png};
 
 /// A kind of latency.
@@ -59,22 +59,17 @@ const PRODUCE: Curve =
 const END_TO_END: Curve =
     Curve { points: |side| &side.end_to_end_curve, figures: ["end to end p50", "end to end p99"] };
 
-/// The page.
-pub fn page(comparison: &Comparison) -> String {
-    page_with(&comparison.clone().into())
-}
-
 /// The page: the brokers' defaults, then each durability, then the method.
-pub(crate) fn page_with(report: &Report) -> String {
-    let Report { comparison, defaults, .. } = report;
+pub(crate) fn page(report: &Report) -> String {
+    let Report { defaults, .. } = report;
     let mut body = String::new();
-    let title = title(comparison);
+    let title = title(report);
     body.push_str(&format!("<h1>{}</h1>\n", escape(&title)));
     body.extend(report.is_running.then(|| still_running(report)));
     body.push_str(&problems(report));
     body.extend(headline::picture(report));
     body.push_str(&headline::table(report));
-    body.push_str(&subtitle(comparison));
+    body.push_str(&subtitle(report));
     body.push_str(&headline::section(defaults));
     body.push_str(&conclusions(report));
     body.push_str(&shapes::section(defaults));
@@ -104,29 +99,21 @@ fn still_running(report: &Report) -> String {
 }
 
 /// What a comparison is called.
-fn title(comparison: &Comparison) -> String {
-    match comparison.targets().as_slice() {
+fn title(report: &Report) -> String {
+    match report.targets().as_slice() {
         [one, other] => format!("{one} beside {other}"),
         [one] => (*one).to_owned(),
         _ => "Nothing was measured".to_owned(),
     }
 }
 
-/// The figures of the page as PNG: of each durability the produce latency and what the brokers cost.
-///
-/// # Errors
-/// A sentence: no font, or nothing was measured.
-pub fn page_png(comparison: &Comparison) -> Result<Vec<u8>, String> {
-    page_png_with(&comparison.clone().into())
-}
-
 /// The headline's figures as PNG, or those of each durability if there is no headline.
-pub(crate) fn page_png_with(report: &Report) -> Result<Vec<u8>, String> {
-    let Report { comparison, defaults, .. } = report;
+pub(crate) fn page_png(report: &Report) -> Result<Vec<u8>, String> {
+    let Report { defaults, .. } = report;
     let headline: Vec<String> = headline::figures(defaults).into_iter().map(|it| it.1).collect();
     if !headline.is_empty() {
         let figures = Vec::from_iter(headline::picture(report).into_iter().chain(headline));
-        return png::png(&format!("{}, default durability", title(comparison)), &figures);
+        return png::png(&format!("{}, default durability", title(report)), &figures);
     }
     let levels = report.levels.chunk_by(|one, other| one.durability == other.durability);
     let figures = levels.flat_map(|levels| match levels {
@@ -136,7 +123,7 @@ pub(crate) fn page_png_with(report: &Report) -> Result<Vec<u8>, String> {
         }
         _ => vec![by_rate::figure(report, levels)],
     });
-    png::png(&title(comparison), &figures.collect::<Vec<_>>())
+    png::png(&title(report), &figures.collect::<Vec<_>>())
 }
 
 /// The picture of latency by rate as PNG, light and dark. Empty with fewer than two rates.
@@ -206,11 +193,11 @@ pub fn sweep_png(results: &[RunResult]) -> Result<Vec<u8>, String> {
 }
 
 /// The load in one line.
-fn subtitle(comparison: &Comparison) -> String {
-    let Some(side) = comparison.levels.first().and_then(|level| level.sides.first()) else {
+fn subtitle(report: &Report) -> String {
+    let Some(side) = report.levels.first().and_then(|level| level.sides.first()) else {
         return String::new();
     };
-    let mut sides = comparison.levels.iter().flat_map(|level| &level.sides);
+    let mut sides = report.levels.iter().flat_map(|level| &level.sides);
     let has_quorum = sides.any(|side| side.scenario["commit"] == "quorum");
     let count = |key: &str| side.scenario[key].as_u64().unwrap_or(1);
     format!(
@@ -225,12 +212,12 @@ fn subtitle(comparison: &Comparison) -> String {
     )
 }
 
-fn introduction(comparison: &Comparison) -> String {
-    let Some(side) = comparison.levels.first().and_then(|level| level.sides.first()) else {
+fn introduction(report: &Report) -> String {
+    let Some(side) = report.levels.first().and_then(|level| level.sides.first()) else {
         return String::new();
     };
     let rates =
-        || comparison.levels.iter().filter_map(|level| level.sides.first()?.rates.asked_per_s);
+        || report.levels.iter().filter_map(|level| level.sides.first()?.rates.asked_per_s);
     let most = rates().fold(0.0, f64::max);
     let load = match side.rates.asked_per_s {
         Some(rate) if most > rate => {
@@ -248,16 +235,16 @@ fn introduction(comparison: &Comparison) -> String {
          was acknowledged was read back and verified.</p>\n{}",
         escape(&setting("record-size")),
         side.scenario["partitions"],
-        comparison.rounds,
+        report.rounds,
         escape(&date(side.started_ms)),
-        escape(&capitalized(&comparison.placement.sentence)),
-        warm_ups(comparison),
+        escape(&capitalized(&report.placement.sentence)),
+        warm_ups(report),
     )
 }
 
 /// What the brokers had done before, and the rule by which that was enough.
-fn warm_ups(comparison: &Comparison) -> String {
-    let items = comparison
+fn warm_ups(report: &Report) -> String {
+    let items = report
         .warm_ups
         .iter()
         .map(|warm_up| format!("<li>{}</li>\n", escape(&capitalized(&warm_up.sentence()))));
@@ -282,14 +269,13 @@ fn capitalized(sentence: &str) -> String {
 
 /// What makes the figures unusable, in red; and what qualifies them.
 fn problems(report: &Report) -> String {
-    let comparison = &report.comparison;
     let (mut items, mut is_disturbed) = (Vec::new(), false);
-    if let Some(stopped) = &comparison.stopped {
+    if let Some(stopped) = &report.stopped {
         items.push(format!("the comparison ended early: {stopped}"));
     }
     for level in report.essential().filter(|level| !level.is_trusted()) {
         for side in &level.sides {
-            let of = |sentence: &String| {
+            let of = |sentence: &crate::validity::Problem| {
                 let Level { durability, rate, .. } = &**level;
                 format!("{}, {durability}, {rate} records/s: {sentence}", side.target)
             };
@@ -506,11 +492,11 @@ fn ratios(level: &Judged) -> String {
 }
 
 fn facts(report: &Report) -> String {
-    let Report { comparison, setup, .. } = report;
-    let mut rows = parts::host_facts(&comparison.host);
-    rows.push(("placement".into(), comparison.placement.sentence.clone()));
+    let Report { setup, .. } = report;
+    let mut rows = parts::host_facts(&report.host);
+    rows.push(("placement".into(), report.placement.sentence.clone()));
     rows.extend_from_slice(setup);
-    let side = comparison.levels.first().and_then(|level| level.sides.first());
+    let side = report.levels.first().and_then(|level| level.sides.first());
     rows.extend(side.into_iter().flat_map(RunResult::settings));
     for (load, level) in report.loads() {
         let name = format!("measured once more, {load}");
@@ -519,8 +505,8 @@ fn facts(report: &Report) -> String {
         rows.extend(level.warm_ups.iter().map(|warm_up| (name.clone(), warm_up.sentence())));
         for side in &level.sides {
             let name = format!("{}, {load}", side.target);
-            let notes = side.invalid.iter().chain(&side.warnings);
-            rows.extend(notes.map(|note| (name.clone(), note.clone())));
+            let notes = side.judgement.invalid.iter().chain(&side.judgement.warnings);
+            rows.extend(notes.map(|note| (name.clone(), note.to_string())));
         }
     }
     format!(
@@ -528,10 +514,10 @@ fn facts(report: &Report) -> String {
          <p>Measured with ringlane-bench {}: <code>{}</code>. The load is in \
          <code>scenario.toml</code> beside this page. The latency logs (<code>.hlog</code>) are \
          HDR interval logs of version 2, in ns.</p>\n</section>\n",
-        introduction(comparison),
+        introduction(report),
         parts::facts_table(&rows),
-        parts::findings(&comparison.host),
+        parts::findings(&report.host),
         env!("CARGO_PKG_VERSION"),
-        escape(&comparison.command),
+        escape(&report.command),
     )
 }

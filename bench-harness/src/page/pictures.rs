@@ -1,13 +1,8 @@
 //! Charts of the page as files of their own: SVG that carries its style, for a README.
 
 use super::{PRODUCE, STYLE, by_rate, curve_chart, headline};
-use crate::compare::{Comparison, Judged, Report, picture};
+use crate::compare::{Judged, Report, picture};
 use crate::output::Named;
-
-/// A picture for each durability: latency by rate, or the percentiles where there is one rate.
-pub fn pictures(comparison: &Comparison) -> Vec<Named> {
-    report_pictures(&comparison.clone().into())
-}
 
 /// Those of each durability, and the headline's.
 pub(crate) fn report_pictures(report: &Report) -> Vec<Named> {

@@ -8,17 +8,12 @@ use crate::agents::AgentReport;
 use crate::result::{RunResult, Second};
 use crate::terminal::{micros, thousands};
 
-/// The page.
-pub fn run_page(result: &RunResult) -> String {
-    run_page_with(result, &[])
-}
-
 /// The page, with the agents of the run.
-pub(crate) fn run_page_with(result: &RunResult, agents: &[AgentReport]) -> String {
+pub(crate) fn run_page(result: &RunResult, agents: &[AgentReport]) -> String {
     let results = std::slice::from_ref(result);
     let mut body = format!("<h1>{}</h1>\n", escape(&result.target));
     body.push_str(&introduction(result));
-    body.extend(result.conditions().map(|it| format!("<p>{}.</p>\n", escape(&it.sentence()))));
+    body.extend(result.conditions.clone().map(|it| format!("<p>{}.</p>\n", escape(&it.sentence()))));
     body.push_str(&problems(result));
     let mut rows = vec![
         ("produce", &result.produce_latency_us),
@@ -94,10 +89,10 @@ fn introduction(result: &RunResult) -> String {
 }
 
 fn problems(result: &RunResult) -> String {
-    if result.invalid.is_empty() {
+    if result.judgement.invalid.is_empty() {
         return String::new();
     }
-    let items = result.invalid.iter().map(|item| format!("<li>{}</li>", escape(item)));
+    let items = result.judgement.invalid.iter().map(|item| format!("<li>{}</li>", escape(&item.sentence)));
     format!(
         "<div class=\"invalid\"><strong>This result is invalid.</strong><ul>{}</ul></div>\n",
         items.collect::<String>()
@@ -155,9 +150,9 @@ fn facts(result: &RunResult) -> String {
     used("broker disk writes", server.disk_bytes_per_record, "bytes a record");
     used("broker disk reads", server.disk_read_mib, "MiB");
     used("generator's busiest core in use", result.generator.busiest_core.map(|s| s * 100.0), "%");
-    rows.extend(result.packing().map(|packing| ("sent".to_owned(), packing.sentence())));
+    rows.extend(result.packing.map(|packing| ("sent".to_owned(), packing.sentence())));
     rows.extend(result.settings());
-    rows.extend(result.warnings.iter().map(|note| ("note".to_owned(), note.clone())));
+    rows.extend(result.judgement.warnings.iter().map(|note| ("note".to_owned(), note.to_string())));
     format!(
         "<section>\n<h2>Where and how</h2>\n{}{}<p>Measured with ringlane-bench {}; <code>scenario.toml</code> beside this page \
          repeats it. The latency logs (<code>.hlog</code>) are HDR interval logs of version 2, in ns.</p>\n</section>\n",

@@ -6,10 +6,8 @@ use std::time::Duration;
 use super::RunResult;
 use crate::server::ServerUse;
 use crate::units::Span;
+use crate::validity::Cause;
 use crate::workload::RecordSize;
-
-/// How the warning about a file system in memory begins.
-const IN_MEMORY: &str = "the broker's data is on a file system in memory";
 
 impl RunResult {
     /// How long each round was to be measured.
@@ -32,7 +30,7 @@ impl RunResult {
 
     /// Where an acknowledged record is, in a few words. `durability` alone is the topic's setting.
     pub(crate) fn effective_durability(&self) -> String {
-        let is_in_memory = self.warnings.iter().any(|warning| warning.contains(IN_MEMORY));
+        let is_in_memory = self.judgement.warning(Cause::DataInMemory).is_some();
         let place = if is_in_memory { "memory" } else { &self.durability };
         match self.scenario["acks"].as_str() {
             Some("0") => "none (acks=0)".to_owned(),
@@ -62,7 +60,8 @@ impl RunResult {
 
     /// Records that a sync of this target reaches no drive.
     pub(crate) fn note_data_in_memory(&mut self) {
-        self.warnings.push(format!("{IN_MEMORY}, so a sync reaches no drive"));
+        let sentence = "the broker's data is on a file system in memory, so a sync reaches no drive";
+self.judgement.warn(Cause::DataInMemory, sentence);
     }
 
     /// Only a durable topic of Ringlane commits by quorum.
@@ -70,10 +69,9 @@ impl RunResult {
         let can_commit_by_quorum = self.driver.is_some() && self.durability == "disk";
         if self.scenario["commit"] == "quorum" && !can_commit_by_quorum {
             self.scenario["commit"] = "isr".into();
-            self.warnings.push(
+            self.judgement.warn(Cause::Other, 
                 "--commit quorum applies only to durable topics of Ringlane, so this run waited \
-                 for all replicas in sync"
-                    .into(),
+                 for all replicas in sync",
             );
         }
     }
@@ -87,7 +85,7 @@ impl RunResult {
         for second in &mut self.intervals {
             (second.server_cpu_cores, second.server_rss_mib) = (None, None);
         }
-        self.warnings.push(format!(
+        self.judgement.warn(Cause::Other, format!(
             "there are no CPU, memory or disk figures, because only {processes} of {brokers} \
              brokers were found on this host: list all brokers in --target, or use --broker-agents"
         ));
@@ -95,7 +93,7 @@ impl RunResult {
 
     /// Whether the run was stopped before it had read all. `records.lost` then counts those.
     pub(crate) fn has_unread_records(&self) -> bool {
-        self.invalid.iter().any(|reason| reason.contains("run was stopped"))
+        self.judgement.invalid.iter().any(|reason| reason.cause == Cause::Stopped)
     }
 
     pub(crate) fn lost_or_unread(&self) -> &'static str {

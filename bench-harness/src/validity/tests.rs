@@ -65,25 +65,30 @@ pub(crate) fn sound() -> Measured {
         durability: None,
         driver: None,
         stopped: None,
+        is_disk_full: false,
         first_error: None,
     }
 }
 
 /// The only reason against a sound run that was changed.
 fn reason(change: impl FnOnce(&mut Measured)) -> String {
+    problem(change).sentence
+}
+
+fn problem(change: impl FnOnce(&mut Measured)) -> Problem {
     let mut measured = sound();
     change(&mut measured);
     let mut invalid = judge(&scenario(), &measured).invalid;
     let reason = invalid.pop().expect("something is found");
-    assert_eq!(invalid, Vec::<String>::new(), "and nothing else");
+    assert_eq!(invalid, [], "and nothing else");
     reason
 }
 
 #[test]
 fn a_sound_run_is_valid() {
     let judgement = judge(&scenario(), &sound());
-    assert_eq!(judgement.invalid, Vec::<String>::new());
-    assert!(judgement.warnings[0].contains("p99.99"), "{:?}", judgement.warnings);
+    assert_eq!(judgement.invalid, []);
+    assert!(judgement.warnings[0].sentence.contains("p99.99"), "{:?}", judgement.warnings);
     assert_eq!(judgement.warnings.len(), 2, "one for each kind of latency");
 }
 
@@ -112,17 +117,21 @@ fn a_generator_that_is_late_is_told_from_a_target_that_is_slow() {
     let mut measured = sound();
     slow(&mut measured);
     measured.total.lag.record_n(5_000_000, RECORDS / 50).expect("in range");
-    let invalid = judge(&scenario(), &measured).invalid;
+    let invalid = judge(&scenario(), &measured).reasons();
     assert_eq!(invalid, std::slice::from_ref(&late), "the rule is the same for a slow target");
     measured.total.lag = sound().total.lag;
     measured.total.lag.record_n(90_000_000, 40).expect("in range");
     let warnings = judge(&scenario(), &measured).warnings;
-    assert!(warnings.iter().any(|warning| warning.contains("above p99")), "{warnings:?}");
+    assert!(warnings.iter().any(|warning| warning.sentence.contains("above p99")), "{warnings:?}");
     let busy = reason(|m| m.busiest_core = Some(0.95));
     assert!(busy.contains("saturated: 95 %"));
-    let short = reason(|m| m.snapshots[1].counts.acknowledged.all = 10_500);
-    let behind = reason(|m| m.counts.cut_short = true);
-    let blamed = [&late, &busy, &behind, &short].map(|sentence| blames_the_generator(sentence));
+    let problems = [
+        problem(|m| m.total.lag.record_n(5_000_000, RECORDS / 50).expect("in range")),
+        problem(|m| m.busiest_core = Some(0.95)),
+        problem(|m| m.counts.cut_short = true),
+        problem(|m| m.snapshots[1].counts.acknowledged.all = 10_500),
+    ];
+    let blamed = problems.map(|problem| problem.cause.is_generator());
     assert_eq!(blamed, [true, true, true, false]);
 }
 
@@ -154,11 +163,11 @@ fn a_rate_that_is_not_read_is_not_sustained() {
     assert!(behind.contains("consumed 600 of 1,000 records/s, and ended 6,000"), "{behind}");
     let mut measured = sound();
     measured.snapshots[1].counts.consumed.all = 17_100;
-    assert_eq!(judge(&scenario(), &measured).invalid, [""; 0], "0.9 s are a latency");
+    assert_eq!(judge(&scenario(), &measured).reasons(), [""; 0], "0.9 s are a latency");
     measured.snapshots[1].counts.consumed.all = 12_000;
     assert!(result_of(&measured).shortfall().is_some());
     let flat_out = judge(&Scenario { rate: Rate::Max, ..scenario() }, &measured);
-    assert!(flat_out.warnings[0].starts_with(READERS_BEHIND), "{flat_out:?}");
+    assert!(flat_out.warnings[0].cause == Cause::ReadersBehind, "{flat_out:?}");
 }
 
 #[test]
@@ -175,7 +184,7 @@ fn a_disturbed_host_is_not_a_brokers_limit() {
     measured.snapshots[1].host = Some(HostCpu { total: 3_600, idle: 1_000, steal: 300 });
     assert_eq!(result_of(&measured).mark(), " (disturbed)");
     measured.counts.blocked = Duration::from_secs(4);
-    assert!(result_of(&measured).shortfall().is_some_and(|why| why.contains("waiting for room")));
+    assert!(result_of(&measured).shortfall().is_some_and(|why| why.sentence.contains("waiting for room")));
 }
 
 #[test]
@@ -187,7 +196,7 @@ fn a_tail_that_is_the_machines_is_told_everywhere() {
     let result = result_of(&measured);
     let sentence = "latencies at p99 and above are due to the machine's pauses, not to the target: \
                     it paused for";
-    assert!(result.warnings.iter().any(|warning| warning.starts_with(sentence)), "{result:?}");
+    assert!(result.judgement.warnings.iter().any(|warning| warning.sentence.starts_with(sentence)), "{result:?}");
     let table = report(&result, &measured.total.produce, Colors(false));
     let row = table.lines().find(|line| line.starts_with("  machine")).expect("a row");
     assert!(row.contains("55.0 ms") && table.contains(&format!("note: {sentence}")), "{table}");
@@ -220,8 +229,8 @@ fn a_percentile_needs_samples_beyond_it() {
     );
     let none = reason(|m| m.total.end_to_end.reset());
     assert!(none.contains("0 samples are too few for p50"), "{none}");
-    assert!(blames_the_duration(&none) && blames_the_duration(&produce));
-    assert!(!blames_the_duration(&reason(|m| m.counts.cut_short = true)));
+    assert_eq!(problem(|m| m.total.end_to_end.reset()).cause, Cause::TooFewSamples);
+    assert_eq!(problem(|m| m.total.produce.reset()).cause, Cause::TooFewSamples);
 }
 
 #[test]
@@ -240,7 +249,7 @@ fn what_was_to_happen_with_old_records_must_have_happened() {
         measured.snapshots[0].server = Some(sample(1));
         measured.snapshots[1].server = Some(sample(1 + read_mib));
         measured.deleted_records = Some(deleted);
-        judge(&scenario, &measured).invalid
+        judge(&scenario, &measured).reasons()
     };
     assert_eq!(judged(2, 1), [""; 0]);
     assert!(judged(1, 1)[0].contains("of 4 MiB only 1 MiB were read from disk"));
@@ -250,8 +259,8 @@ fn what_was_to_happen_with_old_records_must_have_happened() {
     (shared.snapshots[0].server, shared.snapshots[1].server) = (Some(sample(0)), Some(sample(4)));
     shared.deleted_records = Some(1);
     let three_readers = Scenario { history_readers: 3, ..scenario.clone() };
-    assert_eq!(judge(&three_readers, &shared).invalid, [""; 0], "the disk read it once");
+    assert_eq!(judge(&three_readers, &shared).reasons(), [""; 0], "the disk read it once");
     let mut unread = sound();
     unread.deleted_records = Some(1);
-    assert!(judge(&scenario, &unread).invalid[0].contains("history readers read nothing"));
+    assert!(judge(&scenario, &unread).reasons()[0].contains("history readers read nothing"));
 }

@@ -40,6 +40,8 @@ impl MetadataLevel {
     pub const V11: Self = Self(11);
     /// The highest level that this release supports.
     pub const LATEST: Self = Self::V11;
+    /// The lowest level at which a node serves. Every release that it can talk to has this one.
+    pub const OLDEST: Self = Self::V10;
 }
 
 impl fmt::Display for MetadataLevel {

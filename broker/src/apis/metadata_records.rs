@@ -14,12 +14,6 @@ pub(super) async fn alter(
     let shard = &request.shard;
     match cluster::forward_extension(shard, Extension::AlterRecords(changes)).await {
         Ok(Outcome::Done) => Ok(()),
-        Ok(Outcome::Refused(CommandError::FeatureUpdateFailed(_))) => {
-            let level = MetadataLevel::V2;
-            let text =
-                format!("This change needs {level}; start all nodes, and finish any upgrade.");
-            Err((ErrorCode::UNSUPPORTED_VERSION, text))
-        }
         Ok(Outcome::Refused(error)) => Err((errors::of_command(&error), error.to_string())),
         _ => {
             let text = "No active controller responded; the change may still take effect.";

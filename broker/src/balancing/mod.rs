@@ -44,7 +44,7 @@ pub(crate) async fn run(shard: Rc<Shard>) {
             continue;
         }
         let is_runner = Balancer::runner(&image) == Some(shard.broker());
-        if !is_runner || image.metadata_level() < MetadataLevel::V3 {
+        if !is_runner {
             balancer = Balancer::default();
             changed.await;
             continue;

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_controller::{ClusterImage, MetadataLevel, NodeFeatures, UpgradeBlocker};
+use ringlane_controller::{ClusterImage, Extension, MetadataLevel, NodeFeatures, UpgradeBlocker};
 use ringlane_wire::ErrorCode;
 use tracing::info;
 
@@ -53,21 +53,12 @@ pub(crate) const SUPPORTED: &[Feature] = &[
 
 /// Returns the level in force.
 pub(crate) fn level(image: &ClusterImage, feature: &Feature) -> i16 {
-    if image.metadata_level() < MetadataLevel::V3 && is_group_protocol(feature.name) {
-        return 0;
-    }
     image.features().get(feature.name).copied().unwrap_or(feature.unset)
 }
 
 /// Returns whether `feature` has only one level, which is in force without being stored.
 pub(crate) fn is_fixed(feature: &str) -> bool {
     SUPPORTED.iter().any(|it| it.name == feature && it.first == it.last)
-}
-
-/// These features are off below metadata level 3, where a coordinator may move to an older release
-/// that cannot read their records.
-pub(crate) fn is_group_protocol(feature: &str) -> bool {
-    [GROUP.name, SHARE.name, STREAMS.name].contains(&feature)
 }
 
 /// Fails unless consumer groups are enabled.
@@ -103,12 +94,21 @@ pub(crate) fn advertised(config: &BrokerConfig) -> NodeFeatures {
     SUPPORTED.iter().fold(base, |all, feature| all.with(feature.name, feature.first..=feature.last))
 }
 
-/// Raises the metadata level before this node serves, if it can: a new cluster starts at the latest
-/// level. Otherwise [`finish_upgrade`] retries and logs the cause.
-pub(crate) async fn upgrade_at_startup(shard: &Shard) {
+/// Raises the metadata level before this node serves: to the latest if it can, as in a new cluster,
+/// and else to the oldest that it supports. That needs no response from a node that is down, whose
+/// release could not join any more. [`finish_upgrade`] does the rest.
+pub(crate) async fn upgrade_at_startup(shard: &Rc<Shard>) {
     let controller = shard.controller();
     if controller.upgrade_metadata().await.is_ok() {
         _ = controller.store_features().await;
+    }
+    let is_too_old = || controller.image().metadata_level() < MetadataLevel::OLDEST;
+    while is_too_old() {
+        // This is refused if the image here only lags behind a higher level.
+        _ = super::submit_extension(shard, Extension::finalize(MetadataLevel::OLDEST)).await;
+        if is_too_old() {
+            shard.reactor.sleep(UPGRADE_INTERVAL / 10).await;
+        }
     }
 }
 

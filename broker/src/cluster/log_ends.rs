@@ -45,7 +45,7 @@ pub(crate) async fn report_log_ends(shard: Rc<Shard>) {
         let (changed, started) = (shard.image.changed(), shard.cluster.elections.started());
         let image = shard.image.current();
         let own = image.broker(shard.broker()).filter(|own| !own.fenced);
-        match own.filter(|_| image.metadata_level() >= MetadataLevel::V2) {
+        match own {
             Some(own) => {
                 known = leaderless(&shard, &image, own.epoch, known);
                 send_changes(&shard, own.epoch, &mut known).await;

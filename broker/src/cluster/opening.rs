@@ -193,7 +193,7 @@ async fn accept_lost_start(
     missing: &Missing,
 ) -> Result<(), String> {
     let state = missing.part.state(missing.index);
-    if state.replicas.len() == 1 || shard.image.current().metadata_level() < MetadataLevel::V2 {
+    if state.replicas.len() == 1 {
         return Ok(());
     }
     let acceptance = logs.directory().join(ACCEPT_SEGMENT_LOSS);

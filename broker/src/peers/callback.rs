@@ -16,7 +16,7 @@ use ringlane_reactor::{Instant, OneshotReceiver, Queue, Reactor, Task, oneshot};
 use ringlane_sorted::SortedMap;
 use tracing::debug;
 
-use super::handshake::{dial, is_rejection};
+use super::handshake::dial;
 use super::hello::{Hello, Purpose};
 use super::link::Link;
 use super::transport::{Channel, Links, serve_controller};
@@ -30,9 +30,6 @@ const VOTERS_INTERVAL: Duration = Duration::from_secs(1);
 const UNUSED_MAX: Duration = Duration::from_secs(60);
 
 const ADDRESS_BYTES_MAX: usize = 1024;
-
-/// From this inter-broker version on, a broker describes its process after its address.
-const VERSION_OF_PROCESSES: u16 = 7;
 
 /// A node's transport for Raft: over a broker's own connection if there is one, else by dialing.
 pub(crate) struct NodeLinks {
@@ -130,13 +127,9 @@ fn choose_route<'a>(
     address: &str,
     lane: Lane,
 ) -> Option<&'a CallbackRoute> {
-    let is_meant = |route: &&CallbackRoute| {
-        route.address == address && route.process.is_none_or(|process| process.node == node)
-    };
-    let id = |route: &CallbackRoute| route.process.map(|process| process.id);
-    let mut all = routes.iter().filter(is_meant);
-    let holder = all.clone().min_by_key(|route| route.process.is_some_and(|it| !it.is_serving))?;
-    all.rfind(|route| id(route) == id(holder) && route.lane == lane)
+    let mut all = routes.iter().filter(|it| it.address == address && it.process.node == node);
+    let holder = all.clone().min_by_key(|route| !route.process.is_serving)?;
+    all.rfind(|route| route.process.id == holder.process.id && route.lane == lane)
 }
 
 /// Returns whether a call only asks another broker something, such as its features. That broker
@@ -225,50 +218,23 @@ async fn connect(
     own: &Caller,
 ) -> io::Result<Link> {
     let dialer = shard.transport.dialer(&shard.config, &controller.listener)?;
-    let open = async |purpose| {
-        dial(&shard.reactor, &dialer, controller, &Hello::anonymous(purpose), None).await
-    };
-    let is_serving = || shard.lifecycle.serving_gate.is_open();
-    let opened = open(Purpose::Callback(lane)).await;
-    // Releases before callbacks close the connection, but accept one with another purpose. They
-    // have no security. A second try tells them from a controller that has restarted in between.
-    let is_unsupported = match &opened {
-        Ok(link) => link.version() == 1,
-        Err(error) => {
-            is_rejection(error)
-                && !is_serving()
-                && !dialer.protocol().is_secured()
-                && open(Purpose::Controller(lane)).await.is_ok()
-                && open(Purpose::Callback(lane)).await.is_err_and(|error| is_rejection(&error))
-        }
-    };
-    if is_unsupported {
-        shard.transport.callbacks.unsupported.open();
-        return Err(io::Error::other(
-            "the controller runs an older release, which does not support callback connections",
-        ));
-    }
-    let link = opened?;
+    let hello = Hello::anonymous(Purpose::Callback(lane));
+    let link = dial(&shard.reactor, &dialer, controller, &hello, None).await?;
     link.send(&[own.address.clone().into()]).await?;
-    if link.version() >= VERSION_OF_PROCESSES {
-        let mut process = shard.broker().0.to_be_bytes().to_vec();
-        process.put_u64(own.process);
-        process.put_u8(is_serving().into());
-        link.send(&[process.into()]).await?;
-    }
+    let mut process = shard.broker().0.to_be_bytes().to_vec();
+    process.put_u64(own.process);
+    process.put_u8(shard.lifecycle.serving_gate.is_open().into());
+    link.send(&[process.into()]).await?;
     Ok(link)
 }
 
 /// Returns a broker's address and its process.
-async fn read_caller(link: &Link) -> Option<(String, Option<CallingProcess>)> {
+async fn read_caller(link: &Link) -> Option<(String, CallingProcess)> {
     let address = link.next().await.ok().filter(|it| it.len() <= ADDRESS_BYTES_MAX)?;
     let address = String::from_utf8_lossy(&address).into_owned();
-    if link.version() < VERSION_OF_PROCESSES {
-        return Some((address, None));
-    }
     let mut process = link.next().await.ok()?;
     let (node, id) = (process.try_get_i32().ok()?, process.try_get_u64().ok()?);
-    Some((address, Some(CallingProcess { node, id, is_serving: process.try_get_u8().ok()? == 1 })))
+    Some((address, CallingProcess { node, id, is_serving: process.try_get_u8().ok()? == 1 }))
 }
 
 /// Sends this controller's requests over a broker's connection until that ends.
@@ -323,7 +289,7 @@ fn an_address_belongs_to_a_process_that_serves_or_else_to_the_first() {
     let chosen = |all: &[(u64, bool, Lane)]| {
         let route = |(id, &(process, is_serving, lane))| {
             let (address, shard) = ("kafka-1:9092".to_owned(), CONTROLLER_SHARD);
-            let process = Some(CallingProcess { node: 1, id: process, is_serving });
+            let process = CallingProcess { node: 1, id: process, is_serving };
             CallbackRoute { address, process, lane, shard, id }
         };
         let routes = Vec::from_iter((0..).zip(all).map(route));

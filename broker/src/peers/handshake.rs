@@ -4,14 +4,12 @@ use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_controller::{BrokerId, Endpoint, Lane, MetadataLevel};
+use ringlane_controller::{BrokerId, Endpoint, Lane};
 use ringlane_reactor::Reactor;
 use ringlane_transport::Dialer;
 use ringlane_transport::tcp::within;
 
-use super::hello::{
-    Hello, Preamble, Purpose, VERSION_1_RESPONSE, VERSION_OF_LEVEL_10, VERSIONS, negotiate,
-};
+use super::hello::{Hello, PREAMBLE, Purpose, VERSIONS, negotiate};
 use super::link::Link;
 use super::listeners::check_listener;
 use crate::security::Session;
@@ -62,16 +60,7 @@ pub(crate) async fn accept(
         check_listener(shard, session, purpose).await.map_err(rejected)?;
         Ok(own_hello(shard, purpose).await)
     };
-    let purpose = respond(&shard.reactor, preamble, link, admit).await?;
-    // It would acknowledge records in the name of a broker of this cluster.
-    let is_outdated = link.version() < VERSION_OF_LEVEL_10
-        && shard.image.borrow().metadata_level() >= MetadataLevel::V10;
-    if is_outdated && matches!(purpose, Purpose::Replication(_)) {
-        let reason = "a broker of an older release wants to replicate, although all brokers of \
-                      this cluster are upgraded; it may be a restored copy";
-        return Err(rejected(reason.to_owned()));
-    }
-    Ok(purpose)
+    respond(&shard.reactor, preamble, link, admit).await
 }
 
 /// Returns this node's identity. The controller's shard learns it before the others do.
@@ -131,20 +120,11 @@ pub(super) async fn dial(
     let socket =
         dialer.open_socket(reactor, (host, *port), LOOKUP_TIMEOUT, CONNECT_TIMEOUT).await?;
     let stream = dialer.secure(reactor, socket, host, LOGIN_TIMEOUT).await?;
-    let address = stream.peer();
     let mut link = Link::new(stream);
     let handshake = async move {
-        link.send(&[Preamble::HelloFollows.encode()]).await?;
+        link.send(&[PREAMBLE.into()]).await?;
         link.send(&[own.encode()]).await?;
         let response = link.next().await.map_err(explain_close)?;
-        if response == VERSION_1_RESPONSE && !dialer.protocol().is_secured() {
-            let old = Link::new(reactor.connect(address).await?);
-            // A second response proves that the old process was not replaced in between.
-            link.send(&[own.encode()]).await?;
-            link.next().await?;
-            old.send(&[Preamble::Version1(own.purpose).encode()]).await?;
-            return Ok(old);
-        }
         let peer = Hello::decode(&response).ok_or_else(malformed)?;
         let version = negotiate(own, &peer).map_err(rejected)?;
         if let Some(BrokerId(expected)) = expected.filter(|expected| *expected != peer.node) {
@@ -166,8 +146,8 @@ pub(super) async fn respond(
     link: &mut Link,
     own: impl AsyncFnOnce(Purpose) -> io::Result<Hello>,
 ) -> io::Result<Purpose> {
-    if let Preamble::Version1(purpose) = Preamble::decode(preamble).ok_or_else(malformed)? {
-        return own(purpose).await.map(|_| purpose);
+    if preamble != PREAMBLE {
+        return Err(malformed());
     }
     let request = within(reactor, HANDSHAKE_TIMEOUT, "the handshake", link.next()).await?;
     let peer = Hello::decode(&request).ok_or_else(malformed)?;
@@ -195,5 +175,6 @@ fn rejected(reason: String) -> io::Error {
 }
 
 fn malformed() -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, "the peer sent no valid inter-broker handshake")
+    io::Error::new(io::ErrorKind::InvalidData, "the peer sent no valid inter-broker handshake: it is no broker, or its release is older \
+         than 0.8.0")
 }

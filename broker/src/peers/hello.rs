@@ -1,8 +1,4 @@
 //! The messages of the inter-broker handshake, and the decision whether two nodes may talk.
-//!
-//! A broker of version 1 closes a connection with any other preamble than its own, which looks the
-//! same as a crash. So the newer handshake is shaped as a version 1 witness request about broker
-//! -1. An old broker responds with one zero byte, and only that response causes a downgrade.
 
 use std::ops::RangeInclusive;
 
@@ -12,17 +8,11 @@ use ringlane_controller::{BrokerId, CoreIndex, Lane};
 /// Where a Kafka request has its API key. No API has this one.
 const MAGIC: [u8; 2] = *b"\x7fR";
 
-/// The protocol versions that this release negotiates. Version 1 has no negotiation.
-pub(super) const VERSIONS: RangeInclusive<u16> = 2..=8;
+/// The protocol versions that this release negotiates. Release 0.8.0 was the first with 7.
+pub(super) const VERSIONS: RangeInclusive<u16> = 7..=8;
 
-/// The lowest version of the releases that have metadata level 10. Its messages are those of 4.
-pub(super) const VERSION_OF_LEVEL_10: u16 = 5;
-
-/// In place of a purpose: a witness connection, marked in the field that version 1 ignores.
-const HELLO_FOLLOWS: [u8; 3] = [5, 0xff, 0xff];
-
-/// What a broker of version 1 responds to a [`Hello`].
-pub(super) const VERSION_1_RESPONSE: &[u8] = &[0];
+/// The first frame of a broker's connection. Both sides send a [`Hello`] next.
+pub(super) const PREAMBLE: &[u8] = b"\x7fR\x01\x05\xff\xff";
 
 /// What a connection between brokers is for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -73,36 +63,9 @@ impl Purpose {
     }
 }
 
-/// The first frame of a broker's connection.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Preamble {
-    /// The whole handshake of version 1.
-    Version1(Purpose),
-    /// Both sides send a [`Hello`] next.
-    HelloFollows,
-}
-
 /// Returns whether a connection with this first frame comes from a broker, not a Kafka client.
 pub(crate) fn is_preamble(frame: &[u8]) -> bool {
     frame.starts_with(&MAGIC)
-}
-
-impl Preamble {
-    pub(super) fn encode(self) -> Bytes {
-        let purpose = match self {
-            Self::Version1(purpose) => purpose.encode(),
-            Self::HelloFollows => HELLO_FOLLOWS,
-        };
-        [&MAGIC[..], &[1], &purpose].concat().into()
-    }
-
-    pub(super) fn decode(frame: &[u8]) -> Option<Self> {
-        let purpose = frame.strip_prefix(&MAGIC)?.strip_prefix(&[1])?;
-        if purpose == HELLO_FOLLOWS {
-            return Some(Self::HelloFollows);
-        }
-        Purpose::decode(purpose).map(Self::Version1)
-    }
 }
 
 /// What each side says about itself. Later releases may append fields, which this one ignores.
@@ -161,7 +124,7 @@ pub(super) fn negotiate(own: &Hello, peer: &Hello) -> Result<u16, String> {
     if !own.versions.contains(&version) || !peer.versions.contains(&version) {
         return Err(format!(
             "the peer supports inter-broker protocol versions {:?}, and this node {:?}: \
-             upgrade the older one",
+             upgrade the older one; a release before 0.8.0 needs the step in docs/upgrade.md",
             peer.versions, own.versions
         ));
     }

@@ -27,13 +27,14 @@ const PING_INTERVAL: Duration = Duration::from_secs(1);
 /// intervals instead of time keeps a pause of this process from being blamed on the peer.
 const SILENT_INTERVALS_MAX: u32 = 5;
 
-/// The kernel's timeout, for peers of version 1 and for links whose reader is busy.
+/// The kernel's timeout, for links whose reader is busy.
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A connection to another broker. One task at a time may call [`Link::next`]. Dropping the link
 /// closes it.
 pub(crate) struct Link {
     shared: Rc<Shared>,
+    /// 0 until the handshake is complete.
     version: u16,
     assembler: RefCell<FrameAssembler>,
     /// Complete messages of the last chunk read.
@@ -98,10 +99,10 @@ impl Link {
             has_timed_out: Cell::new(false),
         });
         let (assembler, received) = (RefCell::new(assembler), RefCell::new(received));
-        Self { shared, version: 1, assembler, received, pings: None, read_bytes: Cell::default() }
+        Self { shared, version: 0, assembler, received, pings: None, read_bytes: Cell::default() }
     }
 
-    /// Switches to the negotiated `version`, 2 or later, and starts the pings.
+    /// Switches to the negotiated `version`, and starts the pings.
     pub(super) fn upgrade(&mut self, reactor: &Reactor, version: u16) {
         self.version = version;
         let (shared, timers) = (self.shared.clone(), reactor.clone());

@@ -5,13 +5,13 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
-use bytes::{Buf, Bytes};
+use bytes::Bytes;
 use ringlane_controller::{BrokerId, CallError, CoreIndex, Endpoint, Lane};
 use ringlane_reactor::sim::{HostId, Options, Simulation};
 use ringlane_reactor::{AddressReservation, Queue, Reactor};
 
 use super::handshake::{dial, respond};
-use super::hello::{Hello, Preamble, Purpose, VERSIONS, is_preamble, negotiate};
+use super::hello::{Hello, PREAMBLE, Purpose, VERSIONS, is_preamble, negotiate};
 use super::link::Link;
 use super::transport::Channel;
 
@@ -64,19 +64,6 @@ async fn current_node(reactor: Reactor, mut link: Link) -> io::Result<()> {
     }
 }
 
-/// A node of version 1 that serves witness requests and echoes other messages.
-async fn old_node(_: Reactor, link: Link) -> io::Result<()> {
-    let [0x7f, b'R', 1, purpose, _, _] = link.next().await?[..] else { return Ok(()) };
-    loop {
-        let mut message = link.next().await?;
-        if purpose == 5 {
-            assert_eq!(message.get_i32(), -1);
-            message = Bytes::from_static(&[0]);
-        }
-        link.send(&[message]).await?;
-    }
-}
-
 async fn connect(reactor: Reactor, own: Hello) -> io::Result<Link> {
     let endpoint = Endpoint { listener: "PLAINTEXT".into(), host: "server".into(), port: 9092 };
     dial(&reactor, &ringlane_transport::Dialer::default(), &endpoint, &own, Some(BrokerId(1))).await
@@ -91,15 +78,11 @@ async fn echo(link: &Link) -> io::Result<()> {
 #[test]
 fn handshake_messages_round_trip_and_may_grow() {
     for purpose in PURPOSES {
-        let preamble = Preamble::Version1(purpose).encode();
-        assert!(is_preamble(&preamble));
-        assert_eq!(Preamble::decode(&preamble), Some(Preamble::Version1(purpose)));
-        assert_eq!(Preamble::decode(&preamble[..3]), None);
         let bytes = hello("a", purpose).encode();
         assert_eq!(Hello::decode(&[&bytes[..], b"more"].concat()), Some(hello("a", purpose)));
         assert!((0..bytes.len()).all(|len| Hello::decode(&bytes[..len]).is_none()));
     }
-    assert_eq!(Preamble::decode(b"\x7fR\x02\0\0\0"), None);
+    assert!(is_preamble(PREAMBLE));
     assert!(ringlane_wire::ApiKey::ALL.iter().all(|key| !is_preamble(&key.code().to_be_bytes())));
 }
 
@@ -123,7 +106,7 @@ fn both_sides_reject_another_cluster_for_every_purpose() {
             let error = connect(reactor.clone(), hello("b", purpose)).await.err().unwrap();
             assert!(error.to_string().contains("belongs to cluster a"), "{error}");
             let link = Link::new(reactor.connect(address()).await.unwrap());
-            link.send(&[Preamble::HelloFollows.encode()]).await.unwrap();
+            link.send(&[PREAMBLE.into()]).await.unwrap();
             link.send(&[hello("b", purpose).encode()]).await.unwrap();
             link.next().await.unwrap();
             assert!(echo(&link).await.is_err());
@@ -132,28 +115,11 @@ fn both_sides_reject_another_cluster_for_every_purpose() {
 }
 
 #[test]
-fn version_1_works_in_both_directions_without_pings() {
-    let (mut simulation, _, client) = world(old_node);
-    simulation.block_on(client, |reactor| async move {
-        let link = connect(reactor.clone(), hello("a", Purpose::Probe)).await.unwrap();
-        assert_eq!(link.version(), 1);
-        assert!(reactor.timeout(MINUTE, link.next()).await.is_err());
-        echo(&link).await.unwrap();
-    });
+fn a_release_before_version_7_is_refused_with_the_remedy() {
     let (mut simulation, _, client) = world(current_node);
-    simulation.block_on(client, |reactor| async move {
-        let stream = reactor.connect(address()).await.unwrap();
-        stream.write_all(vec![Bytes::from_static(b"\0\0\0\x06\x7fR\x01\0\0\0")]).await.unwrap();
-        assert!(reactor.timeout(MINUTE, stream.read()).await.is_err());
-        echo(&Link::new(stream)).await.unwrap();
-    });
-}
-
-#[test]
-fn a_closed_connection_causes_no_downgrade() {
-    let (mut simulation, _, client) = world(|_, link| async move { link.next().await.map(drop) });
-    let own = hello("a", Purpose::Probe);
-    assert!(simulation.block_on(client, |reactor| connect(reactor, own)).is_err());
+    let old = Hello { versions: 2..=6, ..hello("a", Purpose::Probe) };
+    let error = simulation.block_on(client, |reactor| connect(reactor, old)).err().unwrap();
+    assert!(error.to_string().contains("before 0.8.0"), "{error}");
 }
 
 #[test]

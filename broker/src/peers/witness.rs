@@ -41,7 +41,7 @@ pub(crate) async fn ask_standing(
         let link = connect(shard, at, Purpose::Witness, Some(node)).await?;
         let version = shard.image.current().version();
         let request = [&shard.broker().0.to_be_bytes()[..], &version.to_be_bytes()].concat();
-        io::Result::Ok(link.version() >= 2 && ask(&link, &request).await?)
+        ask(&link, &request).await
     };
     match shard.reactor.timeout(STANDING_TIMEOUT, is_fenced).await {
         Ok(Ok(true)) => Standing::Fenced,

@@ -54,7 +54,7 @@ fn view<'a>(shard: &Shard, image: &'a ClusterImage, partition: &Partition) -> Op
 /// Returns what a new leader waits for. Its first append would fork the log if another replica has
 /// a longer one.
 fn confirmation(shard: &Shard, view: &View<'_>, partition: &Partition) -> Option<Confirmation> {
-    if partition.accepts_loss() || view.image.metadata_level() < MetadataLevel::V2 {
+    if partition.accepts_loss() {
         return None;
     }
     let absent = shard.replication.gates.absent.borrow();

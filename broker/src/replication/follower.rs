@@ -19,7 +19,7 @@ use ringlane_sorted::SortedSet;
 use tracing::{debug, warn};
 
 use super::errors::Cause;
-use super::message::{FollowerFrame, Introduction, LeaderMessage, V6};
+use super::message::{FollowerFrame, Introduction, LeaderMessage};
 use crate::partition::Partition;
 use crate::peers::{self, Link, Purpose, connect, endpoint};
 use crate::shard::Shard;
@@ -158,7 +158,7 @@ impl Follower {
             if self.following.next_retry().is_some() {
                 self.following.retry_due(reactor.now());
             }
-            let mut frame = FollowerFrame::new(link.version());
+            let mut frame = FollowerFrame::default();
             while let Some(key) = (frame.len() < FRAME_BYTES).then(|| ready.pop()).flatten() {
                 self.advance(key, &mut frame);
             }
@@ -184,7 +184,7 @@ impl Follower {
         let on_read = || {
             let (bytes, now) =
                 (link.read_bytes() - handshake_bytes, self.shard.reactor.coarse_now());
-            if link.version() >= V6 && receipts.borrow_mut().receive(bytes, now) {
+            if receipts.borrow_mut().receive(bytes, now) {
                 self.following.ready.wake();
             }
         };
@@ -192,9 +192,9 @@ impl Follower {
             let frame = link.next_with(on_read).await?;
             let frame_bytes = frame.len();
             self.shard.metrics.replication_bytes_received.add(frame_bytes as u64);
-            let messages = LeaderMessage::decode_all(frame, link.version());
+            let messages = LeaderMessage::decode_all(frame);
             for (header, message) in messages.ok_or_else(malformed)? {
-                self.handle(header, message, link.version(), frame_bytes).await;
+                self.handle(header, message, frame_bytes).await;
                 self.shard.reactor.yield_if_due().await;
             }
         }

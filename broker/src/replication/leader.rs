@@ -19,7 +19,7 @@ use ringlane_reactor::{ShardId, oneshot, race};
 use tracing::warn;
 
 use super::errors::Cause;
-use super::message::{Align, FollowerMessage, Introduction, V4, V6, take_receipt};
+use super::message::{Align, FollowerMessage, Introduction, take_receipt};
 use super::restarted_leader;
 use crate::partition::{Observer, Partition, PartitionHandle};
 use crate::peers::{self, Link};
@@ -58,7 +58,7 @@ async fn serve_here(shard: &Rc<Shard>, link: &Link) {
         Feed::new(shard.clone(), Subscriber { broker, broker_epoch, stream }, link.version());
     let (now, wall_clock_ms) = (shard.reactor.now(), shard.reactor.wall_clock_ms());
     let shared = shard.replication.follower_links.to((broker, broker_epoch), now, wall_clock_ms);
-    let flow = Flow::new(shard, shared, link.version() >= V6);
+    let flow = Flow::new(shard, shared);
     link.write_behind();
     race(receive(&feed, link, &flow), sending::send(&feed, link, &flow)).await;
     drop(feed);
@@ -70,11 +70,9 @@ async fn serve_here(shard: &Rc<Shard>, link: &Link) {
 
 async fn receive(feed: &Rc<Feed>, link: &Link, flow: &Flow<'_>) {
     while let Ok(mut frame) = link.next().await {
-        if link.version() >= V6 {
             let Some(received) = take_receipt(&mut frame) else { return };
             flow.acknowledge(received);
-        }
-        let Some(messages) = FollowerMessage::decode_all(frame, link.version()) else { return };
+        let Some(messages) = FollowerMessage::decode_all(frame) else { return };
         messages.iter().for_each(|(header, message)| feed.handle(*header, message));
         feed.shard.reactor.yield_if_due().await;
     }
@@ -111,15 +109,8 @@ impl Feed {
             (FollowerMessage::Start(next), State::Aligning(limit)) if *next <= limit => {
                 current.state.set(State::Sending(*next));
             }
-            // A follower of version 1 cannot truncate below its log start, and would skip records.
-            (FollowerMessage::Start(_), _) => {
-                let ((topic_id, index), broker) = (partition.key, self.follower.broker.0);
-                warn!(%topic_id, partition = index.0, broker,
-                    "a follower must truncate its whole log, which its release cannot do: upgrade \
-                     that broker"
-                );
-                return self.reject(current.header);
-            }
+            // It would skip records.
+            (FollowerMessage::Start(_), _) => return self.reject(current.header),
             (FollowerMessage::Consumers(any), _) => {
                 current.has_consumers.set(*any);
                 // The last high watermark may be waiting in the open frame.
@@ -166,7 +157,7 @@ impl Feed {
         self.insert(header, &partition, truncate_to.unwrap_or(align.log_start));
         let mut open = self.open.borrow_mut();
         open.push_align(header, align);
-        if self.version >= V4 && truncate_to != Some(partition.log_end()) {
+        if truncate_to != Some(partition.log_end()) {
             open.push_ages(header, &partition.log.producer_state().ages(header.leader_epoch));
         }
         self.behind.wake();
@@ -212,9 +203,7 @@ impl Feed {
 fn response(shard: &Shard, partition: &Partition, to: Option<Offset>) -> Align {
     let log = &partition.log;
     let is_compacted = log.config().compaction.is_some() || log.required_end() > Offset::ZERO;
-    // An older release would keep a follower's record of its source while it copies another leader.
-    let is_allowed = shard.image.borrow().metadata_level() >= MetadataLevel::V10;
-    let source = (is_compacted && is_allowed).then(|| partition.as_copy_source());
+    let source = is_compacted.then(|| partition.as_copy_source());
     Align { source, ..Align::plain(to, log.log_start().offset(), partition.purged_end()) }
 }
 

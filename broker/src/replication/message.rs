@@ -1,5 +1,5 @@
 //! The messages between a follower's shard and a leader's core. A frame holds any number of them.
-//! Each version appends fields to those before it. `docs/internals/replication.md` has the layout.
+//! `docs/internals/replication.md` has the layout.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ringlane_batch::{LeaderEpoch, Offset, PartitionIndex, ProducerId, TopicId};
@@ -11,20 +11,6 @@ use ringlane_wire::writer::SHARED_BYTES_MIN;
 use smallvec::SmallVec;
 
 use crate::shard::replication::Header;
-
-/// The first version in which messages name log starts and the offset that batches follow.
-pub(super) const V2: u16 = 2;
-
-/// The first version in which batches come with the leader's compacted end.
-const V3: u16 = 3;
-
-/// The first version in which a follower says whether consumers fetch from it, and a leader how old
-/// its producers are.
-pub(super) const V4: u16 = 4;
-
-/// The first version in which each frame of a follower ends with how many bytes it has received,
-/// and in which a leader continues the copy of a compacted log that another has begun.
-pub(super) const V6: u16 = 6;
 
 /// The first version in which a leader says when it appended its batches with old timestamps.
 pub(super) const V8: u16 = 8;
@@ -117,18 +103,14 @@ fn put_header(header: Header, kind: u8, bytes: &mut BytesMut) {
     bytes.put_u32(header.round);
 }
 
-/// Appends a field that version 1 lacks.
-fn put_since_v2(offset: Option<Offset>, version: u16, bytes: &mut BytesMut) {
-    if version >= V2 {
-        bytes.put_i64(offset.map_or(NO_OFFSET, |offset| offset.0));
-    }
+fn put_optional(offset: Option<Offset>, bytes: &mut BytesMut) {
+    bytes.put_i64(offset.map_or(NO_OFFSET, |offset| offset.0));
 }
 
 /// Reads the fields of a frame. Each method returns `None` when the frame is malformed.
 struct Reader {
     /// Mutable, so that batches can be appended without a copy.
     frame: BytesMut,
-    version: u16,
 }
 
 impl Reader {
@@ -157,20 +139,16 @@ impl Reader {
         self.frame.try_get_i32().ok().map(LeaderEpoch)
     }
 
-    fn offset_since_v2(&mut self) -> Option<Option<Offset>> {
-        if self.version >= V2 { self.optional_offset() } else { Some(None) }
-    }
-
     fn follower_message(&mut self, kind: u8) -> Option<FollowerMessage> {
         Some(match kind {
             0 => FollowerMessage::Subscribe(self.log_summary()?),
             1 => FollowerMessage::Start(self.offset()?),
-            2 => FollowerMessage::Ack(Ack::new(self.offset()?, self.offset_since_v2()?)),
+            2 => FollowerMessage::Ack(Ack::new(self.offset()?, self.optional_offset()?)),
             3 => FollowerMessage::Leave,
             4 => FollowerMessage::Pause,
             5 => FollowerMessage::Resume,
-            6 | 7 if self.version >= V4 => FollowerMessage::Consumers(kind == 6),
-            8 if self.version >= V6 => {
+            6 | 7 => FollowerMessage::Consumers(kind == 6),
+            8 => {
                 let mut log = self.log_summary()?;
                 log.copy = Some(IncompleteCopy {
                     source_epoch: self.epoch()?,
@@ -191,9 +169,8 @@ impl Reader {
         for _ in 0..self.frame.try_get_u32().ok()? {
             epochs.push((self.epoch()?, self.offset()?));
         }
-        let first = epochs.first().map_or(end, |(_, start)| *start);
-        let start = self.offset_since_v2()?.unwrap_or(first);
-        Some(LogSummary::new(start, self.offset_since_v2()?, end, epochs))
+        let start = self.offset()?;
+        Some(LogSummary::new(start, self.optional_offset()?, end, epochs))
     }
 
     fn leader_message(&mut self, kind: u8) -> Option<LeaderMessage> {
@@ -203,16 +180,16 @@ impl Reader {
                 let position = Position {
                     high_watermark: self.offset()?,
                     log_start: self.offset()?,
-                    follows: self.offset_since_v2()?,
-                    compacted_end: if self.version >= V3 { self.offset()? } else { Offset::ZERO },
+                    follows: self.optional_offset()?,
+                    compacted_end: self.offset()?,
                 };
                 let len = self.frame.try_get_u32().ok()? as usize;
                 let batches = (len <= self.frame.len()).then(|| self.frame.split_to(len))?;
                 LeaderMessage::Batches(position, batches)
             }
             2 => LeaderMessage::Reject,
-            3 if self.version >= V4 => LeaderMessage::Ages(self.producer_ages()?),
-            4 if self.version >= V6 => {
+            3 => LeaderMessage::Ages(self.producer_ages()?),
+            4 => {
                 let align = self.align()?;
                 let source = Some(CopySource {
                     leader_epoch: self.epoch()?,
@@ -223,7 +200,7 @@ impl Reader {
                 let continues_copy = self.frame.try_get_u8().ok()? == 1;
                 LeaderMessage::Align(Align { source, continues_copy, ..align })
             }
-            5 if self.version >= V8 => {
+            5 => {
                 let (end, count) = (self.offset()?, self.frame.try_get_u16().ok()?);
                 let frame = &mut self.frame;
                 let age = |_| Some((frame.try_get_i64().ok()?, frame.try_get_i64().ok()?));
@@ -237,7 +214,7 @@ impl Reader {
         Some(Align {
             truncate_to: self.optional_offset()?,
             log_start: self.offset()?,
-            purged_end: self.offset_since_v2()?.unwrap_or(Offset::ZERO),
+            purged_end: self.offset()?,
             source: None,
             continues_copy: false,
         })
@@ -275,44 +252,39 @@ pub(super) fn take_receipt(frame: &mut Bytes) -> Option<u64> {
 
 impl FollowerMessage {
     /// Returns all messages of a frame; `None` when it is malformed.
-    pub(super) fn decode_all(frame: Bytes, version: u16) -> Option<Messages<Self>> {
-        Reader { frame: frame.into(), version }.messages(Reader::follower_message)
+    pub(super) fn decode_all(frame: Bytes) -> Option<Messages<Self>> {
+        Reader { frame: frame.into() }.messages(Reader::follower_message)
     }
 }
 
 impl LeaderMessage {
     /// Returns all messages of a frame; `None` when it is malformed.
-    pub(super) fn decode_all(frame: Bytes, version: u16) -> Option<Messages<Self>> {
-        Reader { frame: frame.into(), version }.messages(Reader::leader_message)
+    pub(super) fn decode_all(frame: Bytes) -> Option<Messages<Self>> {
+        Reader { frame: frame.into() }.messages(Reader::leader_message)
     }
 }
 
 /// A frame for a leader.
+#[derive(Default)]
 pub(super) struct FollowerFrame {
-    version: u16,
     bytes: BytesMut,
 }
 
 impl FollowerFrame {
-    pub(super) fn new(version: u16) -> Self {
-        Self { version, bytes: BytesMut::new() }
-    }
-
     pub(super) fn push(&mut self, header: Header, message: &FollowerMessage) {
-        let (version, bytes) = (self.version, &mut self.bytes);
+        let bytes = &mut self.bytes;
         match message {
             FollowerMessage::Subscribe(log) => {
-                let copy = log.copy.filter(|_| version >= V6);
-                put_header(header, if copy.is_some() { 8 } else { 0 }, bytes);
+                put_header(header, if log.copy.is_some() { 8 } else { 0 }, bytes);
                 bytes.put_i64(log.end.0);
                 bytes.put_u32(log.epochs.len() as u32);
                 for (epoch, start) in &log.epochs {
                     bytes.put_i32(epoch.0);
                     bytes.put_i64(start.0);
                 }
-                put_since_v2(Some(log.start), version, bytes);
-                put_since_v2(log.high_watermark, version, bytes);
-                if let Some(copy) = copy {
+                bytes.put_i64(log.start.0);
+                put_optional(log.high_watermark, bytes);
+                if let Some(copy) = log.copy {
                     bytes.put_i32(copy.source_epoch.0);
                     bytes.put_i32(copy.last_batch_epoch.0);
                     bytes.put_i64(copy.source_end.0);
@@ -327,12 +299,11 @@ impl FollowerFrame {
             FollowerMessage::Ack(ack) => {
                 put_header(header, 2, bytes);
                 bytes.put_i64(ack.end.0);
-                put_since_v2(ack.start, version, bytes);
+                put_optional(ack.start, bytes);
             }
             FollowerMessage::Leave => put_header(header, 3, bytes),
             FollowerMessage::Pause => put_header(header, 4, bytes),
             FollowerMessage::Resume => put_header(header, 5, bytes),
-            FollowerMessage::Consumers(_) if version < V4 => {}
             FollowerMessage::Consumers(true) => put_header(header, 6, bytes),
             FollowerMessage::Consumers(false) => put_header(header, 7, bytes),
         }
@@ -344,16 +315,14 @@ impl FollowerFrame {
 
     /// `received` counts the bytes of the leader's frames, with those of an incomplete one.
     pub(super) fn finish(mut self, received: u64) -> Bytes {
-        if self.version >= V6 {
-            self.bytes.put_u64(received);
-        }
+        self.bytes.put_u64(received);
         self.bytes.freeze()
     }
 }
 
 /// A frame for a follower, whose batches are not copied.
+#[derive(Default)]
 pub(super) struct LeaderFrame {
-    version: u16,
     parts: Vec<Part>,
     parts_len: usize,
     open: BytesMut,
@@ -362,20 +331,13 @@ pub(super) struct LeaderFrame {
 }
 
 impl LeaderFrame {
-    pub(super) fn new(version: u16) -> Self {
-        Self { version, parts: Vec::new(), parts_len: 0, open: BytesMut::new(), is_urgent: false }
-    }
-
     pub(super) fn push_align(&mut self, header: Header, align: Align) {
-        // A follower of version 1 drops all its records when it is told to truncate to 0.
-        let all = if self.version >= V2 { NO_OFFSET } else { 0 };
         self.is_urgent = true;
-        let source = align.source.filter(|_| self.version >= V6);
-        put_header(header, if source.is_some() { 4 } else { 0 }, &mut self.open);
-        self.open.put_i64(align.truncate_to.map_or(all, |offset| offset.0));
+        put_header(header, if align.source.is_some() { 4 } else { 0 }, &mut self.open);
+        put_optional(align.truncate_to, &mut self.open);
         self.open.put_i64(align.log_start.0);
-        put_since_v2(Some(align.purged_end), self.version, &mut self.open);
-        if let Some(source) = source {
+        self.open.put_i64(align.purged_end.0);
+        if let Some(source) = align.source {
             self.open.put_i32(source.leader_epoch.0);
             self.open.put_i32(source.last_batch_epoch.0);
             self.open.put_i64(source.log_end.0);
@@ -440,10 +402,8 @@ impl LeaderFrame {
         put_header(header, 1, &mut self.open);
         self.open.put_i64(position.high_watermark.0);
         self.open.put_i64(position.log_start.0);
-        put_since_v2(position.follows, self.version, &mut self.open);
-        if self.version >= V3 {
-            self.open.put_i64(position.compacted_end.0);
-        }
+        put_optional(position.follows, &mut self.open);
+        self.open.put_i64(position.compacted_end.0);
         self.open.put_u32(len as u32);
     }
 
@@ -463,7 +423,7 @@ impl LeaderFrame {
         if self.len() == 0 {
             std::mem::swap(self, other);
         } else if other.len() > 0 {
-            let other = std::mem::replace(other, Self::new(self.version));
+            let other = std::mem::take(other);
             self.is_urgent |= other.is_urgent;
             self.put_parts(other.len(), other.finish());
         }
@@ -507,105 +467,62 @@ mod tests {
 
     #[test]
     fn follower_messages_read_back_and_a_truncated_frame_is_rejected() {
-        for (version, field_bytes) in [(1, 52), (2, 76), (3, 76)] {
-            let new = (version >= V2).then_some(Offset(9));
-            let epochs = vec![(LeaderEpoch(0), Offset(2)), (LeaderEpoch(3), Offset(12))];
-            let log = LogSummary::new(Offset(2), new, Offset(40), epochs);
-            let all = vec![
-                (header(1), FollowerMessage::Subscribe(log)),
-                (header(2), FollowerMessage::Start(Offset(12))),
-                (header(1), FollowerMessage::Ack(Ack::new(Offset(41), new))),
-                (header(3), FollowerMessage::Leave),
-                (header(2), FollowerMessage::Pause),
-                (header(2), FollowerMessage::Resume),
-            ];
-            let mut frame = FollowerFrame::new(version);
-            all.iter().for_each(|(header, message)| frame.push(*header, message));
-            let frame = frame.finish(0);
-            assert_eq!(frame.len(), all.len() * HEADER_BYTES + field_bytes);
-            assert_eq!(FollowerMessage::decode_all(frame.clone(), version), Some(all.into()));
-            assert_eq!(FollowerMessage::decode_all(frame.slice(..frame.len() - 1), version), None);
-        }
+        let epochs = vec![(LeaderEpoch(0), Offset(2)), (LeaderEpoch(3), Offset(12))];
+        let log = LogSummary::new(Offset(2), Some(Offset(9)), Offset(40), epochs);
+        let (source_epoch, last_batch_epoch) = (LeaderEpoch(5), LeaderEpoch(3));
+        let [source_end, required_end, cleaned_end] = [90, 60, 50].map(Offset);
+        let copy =
+            IncompleteCopy { source_epoch, last_batch_epoch, source_end, required_end, cleaned_end };
+        let copying = LogSummary { copy: Some(copy), ..LogSummary::EMPTY };
+        let all = vec![
+            (header(1), FollowerMessage::Subscribe(log)),
+            (header(2), FollowerMessage::Subscribe(copying)),
+            (header(2), FollowerMessage::Start(Offset(12))),
+            (header(1), FollowerMessage::Ack(Ack::new(Offset(41), Some(Offset(9))))),
+            (header(3), FollowerMessage::Leave),
+            (header(2), FollowerMessage::Pause),
+            (header(2), FollowerMessage::Resume),
+            (header(1), FollowerMessage::Consumers(true)),
+            (header(1), FollowerMessage::Consumers(false)),
+        ];
+        let mut frame = FollowerFrame::default();
+        all.iter().for_each(|(header, message)| frame.push(*header, message));
+        let mut frame = frame.finish(1 << 40);
+        assert_eq!(take_receipt(&mut frame), Some(1 << 40));
+        assert_eq!(frame.len(), all.len() * HEADER_BYTES + 136);
+        assert_eq!(FollowerMessage::decode_all(frame.clone()), Some(all.into()));
+        assert_eq!(FollowerMessage::decode_all(frame.slice(..frame.len() - 1)), None);
+        assert_eq!(take_receipt(&mut Bytes::from_static(b"short")), None);
     }
 
     #[test]
     fn leader_messages_read_back_and_a_truncated_frame_is_rejected() {
-        for (version, field_bytes) in [(1, 62), (2, 86), (3, 102)] {
-            let follows = (version >= V2).then_some(Offset(9));
-            let (log_start, purged_end) = (Offset(1), follows.unwrap_or(Offset::ZERO));
-            let compacted_end = Offset(if version >= V3 { 4 } else { 0 });
-            let position =
-                Position { high_watermark: Offset(5), log_start, follows, compacted_end };
-            let mut frame = LeaderFrame::new(version);
-            frame.push_align(header(1), Align::plain(None, log_start, purged_end));
-            frame.push_batches(header(1), position, &["one".into(), "two".into()]);
-            frame.push_batches(header(2), position, &[]);
-            frame.push_reject(header(3));
-            let truncate_to = (version < V2).then_some(Offset::ZERO);
-            let all = vec![
-                (header(1), LeaderMessage::Align(Align::plain(truncate_to, log_start, purged_end))),
-                (header(1), LeaderMessage::Batches(position, "onetwo".into())),
-                (header(2), LeaderMessage::Batches(position, BytesMut::new())),
-                (header(3), LeaderMessage::Reject),
-            ];
-            let len = frame.len();
-            let bytes = joined(frame);
-            assert_eq!([bytes.len(), len], [all.len() * HEADER_BYTES + field_bytes; 2]);
-            assert_eq!(LeaderMessage::decode_all(bytes.clone(), version), Some(all.into()));
-            assert_eq!(LeaderMessage::decode_all(bytes.slice(..len - 1), version), None);
-        }
-    }
-
-    #[test]
-    fn only_a_leader_of_version_4_is_told_of_consumers() {
-        let all = [true, false].map(|any| (header(1), FollowerMessage::Consumers(any)));
-        for (version, expected) in [(3, &[][..]), (4, &all[..])] {
-            let mut frame = FollowerFrame::new(version);
-            all.iter().for_each(|(header, message)| frame.push(*header, message));
-            assert_eq!(
-                &FollowerMessage::decode_all(frame.finish(0), version).unwrap()[..],
-                expected
-            );
-        }
-    }
-
-    #[test]
-    fn only_version_6_describes_the_copy_of_a_compacted_log() {
-        let (source_epoch, last_batch_epoch) = (LeaderEpoch(5), LeaderEpoch(3));
-        let [source_end, required_end, cleaned_end] = [90, 60, 50].map(Offset);
-        let mut copying = LogSummary::EMPTY;
-        copying.copy = Some(IncompleteCopy {
-            source_epoch,
-            last_batch_epoch,
-            source_end,
-            required_end,
-            cleaned_end,
-        });
-        let (leader_epoch, log_end) = (source_epoch, source_end);
+        let [log_start, compacted_end, high_watermark, log_end, cleaned_end] =
+            [1, 4, 5, 90, 50].map(Offset);
+        let position =
+            Position { high_watermark, log_start, follows: Some(Offset(9)), compacted_end };
+        let (leader_epoch, last_batch_epoch) = (LeaderEpoch(5), LeaderEpoch(3));
         let source = Some(CopySource { leader_epoch, last_batch_epoch, log_end, cleaned_end });
-        let plain = Align::plain(Some(Offset(7)), Offset(1), Offset(2));
-        let full = Align { source, continues_copy: true, ..plain };
-        for (version, log, align) in [(5, LogSummary::EMPTY, plain), (V6, copying.clone(), full)] {
-            let mut frame = FollowerFrame::new(version);
-            frame.push(header(1), &FollowerMessage::Subscribe(copying.clone()));
-            let read = FollowerMessage::decode_all(frame.bytes.freeze(), version);
-            assert_eq!(read, Some(vec![(header(1), FollowerMessage::Subscribe(log))].into()));
-            let mut frame = LeaderFrame::new(version);
-            frame.push_align(header(1), full);
-            let read = LeaderMessage::decode_all(joined(frame), version);
-            assert_eq!(read, Some(vec![(header(1), LeaderMessage::Align(align))].into()));
-        }
-    }
-
-    #[test]
-    fn a_frame_of_version_6_ends_with_its_receipt() {
-        let mut frame = FollowerFrame::new(V6);
-        frame.push(header(1), &FollowerMessage::Pause);
-        let mut frame = frame.finish(1 << 40);
-        assert_eq!(take_receipt(&mut frame), Some(1 << 40));
-        let expected = vec![(header(1), FollowerMessage::Pause)];
-        assert_eq!(FollowerMessage::decode_all(frame, V6), Some(expected.into()));
-        assert_eq!(take_receipt(&mut Bytes::from_static(b"short")), None);
+        let plain = Align::plain(None, log_start, Offset(9));
+        let full = Align { truncate_to: Some(Offset(7)), source, continues_copy: true, ..plain };
+        let mut frame = LeaderFrame::default();
+        frame.push_align(header(1), plain);
+        frame.push_align(header(2), full);
+        frame.push_batches(header(1), position, &["one".into(), "two".into()]);
+        frame.push_batches(header(2), position, &[]);
+        frame.push_reject(header(3));
+        let all = vec![
+            (header(1), LeaderMessage::Align(plain)),
+            (header(2), LeaderMessage::Align(full)),
+            (header(1), LeaderMessage::Batches(position, "onetwo".into())),
+            (header(2), LeaderMessage::Batches(position, BytesMut::new())),
+            (header(3), LeaderMessage::Reject),
+        ];
+        let len = frame.len();
+        let bytes = joined(frame);
+        assert_eq!([bytes.len(), len], [all.len() * HEADER_BYTES + 151; 2]);
+        assert_eq!(LeaderMessage::decode_all(bytes.clone()), Some(all.into()));
+        assert_eq!(LeaderMessage::decode_all(bytes.slice(..len - 1)), None);
     }
 
     #[test]

@@ -40,7 +40,7 @@ pub(super) fn protects(
 ) -> bool {
     let image = shard.image.current();
     let Some(state) = image.partition(&partition.topic, partition.key.1) else { return false };
-    if !state.is_on(follower.broker) || image.metadata_level() < MetadataLevel::V2 {
+    if !state.is_on(follower.broker) {
         return false;
     }
     // An electable follower takes over after the ordinary comparison.

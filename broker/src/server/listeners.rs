@@ -65,8 +65,6 @@ pub(super) fn join_address(host: &str, port: u16) -> String {
 enum Opening {
     /// Only those on which other nodes reach this node's vote.
     Voters,
-    /// Also the inter-broker listener.
-    OlderController,
     /// All of them. Health checks take an open port as the sign that a broker serves.
     Clients,
 }
@@ -77,23 +75,6 @@ pub(super) async fn open_for_voters(
     listeners: &Arc<[ListenerAddresses]>,
 ) -> Result<(), StartError> {
     open_everywhere(shard, listeners, Opening::Voters).await
-}
-
-/// Opens the inter-broker listener once a controller turns out to be too old for callbacks, and so
-/// has to dial this broker. Returns only if that fails.
-pub(super) async fn open_for_older_controller(
-    shard: &Rc<Shard>,
-    listeners: &Arc<[ListenerAddresses]>,
-) -> StartError {
-    shard.transport.callbacks.unsupported.pass().await;
-    info!(
-        "a controller of an older release must connect to this broker, so the broker opens its \
-         port before it is ready"
-    );
-    match open_everywhere(shard, listeners, Opening::OlderController).await {
-        Ok(()) => pending().await,
-        Err(error) => error,
-    }
 }
 
 /// Opens the remaining listeners, and lets every shard process the requests of clients.
@@ -122,7 +103,6 @@ fn open_here(
     let (config, opened) = (&shard.config, &shard.lifecycle.open_listeners);
     let is_due = |at: &&ListenerAddresses| match opening {
         Opening::Voters => config.opens_before_serving(&at.name),
-        Opening::OlderController => at.name == config.inter_broker_listener(),
         Opening::Clients => true,
     };
     for at in listeners.iter().filter(is_due) {

@@ -18,7 +18,7 @@ use ringlane_storage::{LogDirectory, release_reserve_if_full};
 use tracing::warn;
 
 use super::listeners::{
-    ListenerAddresses, begin_serving, open_for_older_controller, open_for_voters,
+    ListenerAddresses, begin_serving, open_for_voters,
 };
 use super::tasks::{self, Stage};
 use crate::cluster::liveness::{self, waiting};
@@ -51,20 +51,11 @@ pub(super) async fn run(
     shard: &Rc<Shard>,
     listeners: &Arc<[ListenerAddresses]>,
 ) -> Result<Started, StartError> {
-    match race(take_steps(shard, listeners), open_for_older_controller(shard, listeners)).await {
-        Either::First(started) => started,
-        Either::Second(error) => Err(error),
-    }
-}
-
-async fn take_steps(
-    shard: &Rc<Shard>,
-    listeners: &Arc<[ListenerAddresses]>,
-) -> Result<Started, StartError> {
     let (mut directories, controller, is_cluster) = join(shard, listeners).await?;
     refuse_to_ignore_acls(shard, &controller).await?;
     clock_steps::restore(shard).await;
-    features::upgrade_at_startup(shard).await;
+    let raised = features::upgrade_at_startup(shard);
+    waiting::on_controller(shard, "to raise the metadata level", raised).await;
     credentials::store_initial_users(shard).await;
     metadata_dir::mark(shard).await;
     let advertised = client_listeners(shard, listeners).map(|at| at.endpoint(at.advertised_port));

@@ -39,16 +39,13 @@ pub(crate) struct Callbacks {
     pub(crate) local: RefCell<SortedMap<u64, Rc<dyn ringlane_controller::Transport>>>,
     /// On the controller's shard: all of them, the newest last.
     pub(crate) routes: RefCell<Vec<CallbackRoute>>,
-    /// On a broker's controller shard: opens when a controller's release has no callbacks.
-    pub(crate) unsupported: super::lifecycle::Gate,
 }
 
 /// Where the connection is that leads to a broker's advertised address.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct CallbackRoute {
     pub(crate) address: String,
-    /// `None` for a release up to 0.7.0.
-    pub(crate) process: Option<CallingProcess>,
+    pub(crate) process: CallingProcess,
     pub(crate) lane: Lane,
     pub(crate) shard: ShardId,
     pub(crate) id: u64,

@@ -33,9 +33,6 @@ pub(crate) fn check_topic(
                 .to_owned(),
         );
     }
-    if image.metadata_level() < MetadataLevel::V3 {
-        return Err("Tiered storage needs all nodes upgraded; finish the upgrade first.".to_owned());
-    }
     match &*shard.tiering.store_error.borrow() {
         Some(Error::NotOwner(reason)) => Err(format!("Tiered storage is refused: {reason}")),
         _ => Ok(()),

@@ -127,10 +127,7 @@ async fn commit(shard: &Shard, changes: Vec<RecordChange>) -> bool {
 /// before it registers. Runs on the controller's shard.
 pub(crate) async fn record(shard: &Shard) {
     let (controller, node) = (shard.controller(), shard.broker());
-    let is_due = |image: &ClusterImage| {
-        let is_tiered = shard.tiering.cache.is_some() || has_claim(image);
-        is_tiered && image.metadata_level() >= MetadataLevel::V2
-    };
+    let is_due = |image: &ClusterImage| shard.tiering.cache.is_some() || has_claim(image);
     if !is_due(&controller.image()) || shard.tiering.has_recorded_origin.get() {
         return;
     }

@@ -164,8 +164,7 @@ pub(super) fn has_replaced_original(image: &ClusterImage) -> bool {
 pub(super) async fn keep_renewing(shard: Rc<Shard>) {
     loop {
         let changed = shard.image.changed();
-        if !acts_for_cluster(&shard) || shard.image.current().metadata_level() < MetadataLevel::V10
-        {
+        if !acts_for_cluster(&shard) {
             changed.await;
             continue;
         }

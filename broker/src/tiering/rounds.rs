@@ -39,9 +39,6 @@ pub(crate) async fn run(shard: Rc<Shard>) {
         reactor.spawn(Queue::Background, deleted_topics::run(shard.clone(), interval)).detach();
         reactor.spawn(Queue::Background, ownership::keep_renewing(shard.clone())).detach();
     }
-    while shard.image.current().metadata_level() < MetadataLevel::V3 {
-        shard.image.changed().await;
-    }
     loop {
         let (archiver, store_error, behind) =
             (archiver.clone(), RefCell::default(), RefCell::default());

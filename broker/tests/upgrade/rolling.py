@@ -13,7 +13,6 @@ from harness import NODES, RinglaneCluster, binary, check, enter_venv, finish, i
 API_VERSIONS = 18
 FEATURE = b"ringlane.metadata.version"
 LATEST_LEVEL = 11
-QUORUM_COMMIT_LEVEL = 7
 HOLD = "ringlane.metadata.auto.upgrade=false"
 SETTINGS = ["offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=3",
             "group.initial.rebalance.delay.ms=0", "ringlane.shards=2",
@@ -59,13 +58,6 @@ class Upgraded(RinglaneCluster):
         files = [self.folder / f"{node}/__cluster_metadata-0/snapshot" for node in NODES]
         wait_until("each node has a snapshot", lambda: all(file.exists() for file in files), 30)
 
-    def select_quorum_commit(self) -> str:
-        """Returns the command's output, or its error."""
-        try:
-            return self.run("broker", "config", "--set", "ringlane.commit=quorum")
-        except RuntimeError as refusal:
-            return str(refusal)
-
     def files(self, node: int) -> dict[pathlib.Path, int]:
         paths = (self.folder / str(node)).rglob("*")
         return {path: hash(path.read_bytes()) for path in paths
@@ -106,15 +98,12 @@ def steps(cluster: Upgraded, old: pathlib.Path) -> Iterator[str]:
         subprocess.run([old, *create], check=True, capture_output=True)
     with contextlib.closing(Load(cluster.bootstrap)) as load:
         load.wait_for_progress()
-        # Releases of level 1 do not list the feature.
-        old_level = max(cluster.level(1), 1)
+        old_level = cluster.level(1)
         cluster.use(binary(), HOLD)
         cluster.roll(load.wait_for_progress)
         cluster.force_snapshot(PLAIN)
         cluster.wait_for_level(old_level)
-        if old_level < QUORUM_COMMIT_LEVEL:
-            assert "needs" in cluster.select_quorum_commit()
-        yield "upgrade with the metadata level held; an older level refuses quorum commit"
+        yield "upgrade with the metadata level held"
         cluster.use(old)
         cluster.roll(load.wait_for_progress)
         yield "roll back"
@@ -122,7 +111,7 @@ def steps(cluster: Upgraded, old: pathlib.Path) -> Iterator[str]:
         cluster.roll(load.wait_for_progress)
         cluster.wait_for_level(LATEST_LEVEL)
         yield "upgrade; the metadata level rises by itself"
-        assert "altered" in cluster.select_quorum_commit()
+        assert "altered" in cluster.run("broker", "config", "--set", "ringlane.commit=quorum")
         cluster.roll(load.wait_for_progress)
         yield "switch all topics to quorum commit, and restart again"
         if old_level < LATEST_LEVEL:

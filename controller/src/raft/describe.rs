@@ -102,7 +102,7 @@ async fn report_of_active(node: &Node) -> Option<Report> {
     }
     let report = node.0.network.greet(id, &member).await.ok()?;
     let is_active = report.greeting.active.as_ref().is_some_and(|(active, _)| *active == id);
-    (is_active && !report.is_older_release).then_some(report)
+    is_active.then_some(report)
 }
 
 /// See [`crate::Controller::wait_until_brokers_are_heard`].

@@ -36,15 +36,8 @@ async fn request(node: &Node, id: u64, member: &Member) -> Option<NodeFeatures> 
     let network = &node.0.network;
     match network.ask(id, member, Lane::Control, Question::Features, REQUEST_TIMEOUT).await {
         Ok(Reply::Features(features)) => Some(features),
-        Ok(Reply::Failed(why)) if is_undecoded(&why) => Some(NodeFeatures::legacy()),
         _ => None,
     }
-}
-
-/// Returns whether `refusal` is that of a release that cannot decode the request. The first wording
-/// is that of 0.7.0 and earlier.
-fn is_undecoded(refusal: &str) -> bool {
-    refusal.starts_with("no valid message") || refusal.starts_with("invalid message")
 }
 
 fn stored(image: &ClusterImage, node: i32) -> Option<NodeFeatures> {
@@ -117,7 +110,7 @@ pub(crate) async fn store(node: &Node) -> Result<Outcome, ControllerError> {
 /// Refuses a node that could not read the Raft log. That node logs the error.
 pub(super) async fn check_joiner(node: &Node, joiner: &Joiner) -> Result<(), String> {
     let level = node.0.published.image().metadata_level();
-    if level == MetadataLevel::V1 || !node.is_active() {
+    if level <= MetadataLevel::OLDEST || !node.is_active() {
         return Ok(());
     }
     // An unreachable node is left to the admission, which has the better error for it.
@@ -138,8 +131,3 @@ pub(super) fn lacks_level(node: &Node, joiner: &Joiner) -> String {
     )
 }
 
-#[test]
-fn a_node_that_cannot_decode_the_request_is_recognised_in_the_words_of_each_release() {
-    let refusals = ["no valid message: Corrupt", "invalid message: Corrupt", "it is stopping"];
-    assert_eq!(refusals.map(is_undecoded), [true, true, false]);
-}

@@ -28,10 +28,6 @@ pub enum Scheme {
 }
 
 impl Scheme {
-    /// Returns whether release 0.7 has it.
-    pub fn is_of_0_7(self) -> bool {
-        matches!(self, Self::Url | Self::GitHub | Self::Stripe)
-    }
 }
 
 /// The secret of an endpoint. The caller chooses it, so that a call can be retried.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ringlane_acl::{Operation, Resource};
 use ringlane_batch::PartitionIndex;
-use ringlane_config::{BrokerConfig, TopicConfig, check_commit, level_refusal};
+use ringlane_config::{BrokerConfig, TopicConfig, check_commit};
 use ringlane_controller::{
     ClusterImage, CommandError, CreatedTopic, ManualAssignment, Outcome, default_factor,
 };
@@ -196,10 +196,8 @@ fn wish(
     // A topic without settings of its own is made whatever the broker's are, as in Kafka.
     if !configs.is_empty() {
         let (after, keys) = (TopicConfig::resolve(settings, &configs), configs.keys());
-        let (keys, level) = (keys.map(String::as_str), image.metadata_level());
         TopicConfig::check_together(settings, &configs)
-            .and_then(|()| check_commit(&after, keys.clone(), level))
-            .and_then(|()| level_refusal(&after, keys, level).map_or(Ok(()), Err))
+            .and_then(|()| check_commit(&after, keys.map(String::as_str)))
             .and_then(|()| node.check_topic(topic.name, false, &configs))
             .map_err(|text| (ErrorCode::INVALID_CONFIG, text))?;
     }

@@ -175,7 +175,7 @@ async fn remember(node: &dyn Node, ids: &[TopicId]) -> Result<(), ControllerUnav
     let (image, now_ms) = (node.image(), node.reactor().wall_clock_ms());
     let topics = Vec::from_iter(ids.iter().filter_map(|id| Some(&**image.topic_by_id(*id)?)));
     let changes = deleted_topics::remember((&image, &node.settings(&image)), &topics, now_ms);
-    if changes.is_empty() || image.metadata_level() < MetadataLevel::V2 {
+    if changes.is_empty() {
         return Ok(());
     }
     match node.alter_records(changes).await {

@@ -160,7 +160,7 @@ async fn wait_for_log_ends(node: &dyn Node, partitions: &[PartitionId]) {
     loop {
         let (changed, image) = (node.image_changed(), node.image());
         let is_missing = partitions.iter().any(|&id| awaits_log_ends(&image, id));
-        if !is_missing || image.metadata_level() < MetadataLevel::V2 {
+        if !is_missing {
             return;
         }
         changed.await;

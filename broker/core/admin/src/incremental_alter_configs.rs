@@ -6,7 +6,7 @@ use ringlane_acl::Operation;
 use ringlane_config::alterable::{Alterable, check_ignored, is_ignored_list};
 use ringlane_config::cordons;
 use ringlane_config::{
-    BrokerConfig, TopicConfig, Type, check_commit, check_page_cache_default, level_refusal,
+    BrokerConfig, TopicConfig, Type, check_commit, check_page_cache_default,
 };
 use ringlane_controller::{
     BrokerId, ClusterImage, Command, CommandError, ConfigAlteration, ConfigChange, ConfigResource,
@@ -174,9 +174,7 @@ fn alteration(
     }
     let after = topic_config_after(node, image, &target, &changes);
     let is_default = matches!(target, ConfigResource::Broker(_));
-    let (keys, level) = (named.iter().copied(), image.metadata_level());
-    check_commit(&after, keys.clone(), level)
-        .and_then(|()| level_refusal(&after, keys, level).map_or(Ok(()), Err))
+    check_commit(&after, named.iter().copied())
         .and_then(|()| match is_default && !after.durable && named.contains("ringlane.durable") {
             true => check_page_cache_default(image),
             false => Ok(()),

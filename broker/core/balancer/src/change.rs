@@ -19,11 +19,6 @@ use crate::survey::Survey;
 /// Why an operator's change is impossible.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ChangeError {
-    /// Some node runs a release without the balancer, or without this change.
-    #[error(
-        "This operation needs a newer metadata level; start all nodes, and finish any upgrade."
-    )]
-    Unsupported,
     /// No broker has that id.
     #[error("Broker {0} is not registered; `ringlane cluster status` lists the brokers.")]
     UnknownBroker(i32),
@@ -58,9 +53,6 @@ pub enum ChangeError {
 /// # Errors
 /// When the change is impossible.
 pub fn change(image: &ClusterImage, change: Change) -> Result<BalanceStep, ChangeError> {
-    if image.metadata_level() < MetadataLevel::V3 {
-        return Err(ChangeError::Unsupported);
-    }
     let mut state = State::of(image);
     state.revision += 1;
     state.begin_work();
@@ -73,7 +65,6 @@ pub fn change(image: &ClusterImage, change: Change) -> Result<BalanceStep, Chang
         | Change::CancelDecommission(id)
         | Change::StartMaintenance(id)
         | Change::EndMaintenance(id) => records.push(set_mode(image, &mut state, change, id)?),
-        _ => return Err(ChangeError::Unsupported),
     }
     records.push(state.replacing(image));
     Ok(BalanceStep { records, actions: Vec::new() })
@@ -130,9 +121,7 @@ pub fn set_core(image: &ClusterImage, asked: &SetCore) -> Result<BalanceStep, Ch
     let unknown = || ChangeError::UnknownReplica(broker.0, asked.topic.clone(), partition.0);
     let topic = image.topic(&asked.topic).ok_or_else(unknown)?;
     let core = topic.partition(partition).and_then(|it| it.core_on(broker)).ok_or_else(unknown)?;
-    if image.metadata_level() < MetadataLevel::V3 {
-        return Err(ChangeError::Unsupported);
-    } else if asked.core >= cores {
+    if asked.core >= cores {
         return Err(ChangeError::UnknownCore(broker.0, cores - 1));
     } else if !image.is_eligible(broker) {
         return Err(ChangeError::NotRunning(broker.0));

@@ -106,7 +106,7 @@ settings! {
          Acknowledged records may be lost. Takes effect once set on all live brokers.";
     fixed metadata_auto_upgrade: bool = true, "ringlane.metadata.auto.upgrade", any,
         "Raise ringlane.metadata.version once every node supports the new level. With false on \
-         any node, the level stays and a rollback remains possible.";
+         any node, a level of 10 or higher stays, and a rollback remains possible.";
     fixed auto_leader_rebalance_enable: bool = true, "auto.leader.rebalance.enable", any,
         "Periodically move leadership back to each partition's preferred replica.";
     fixed leader_imbalance_check_interval_seconds: i64 = 300, "leader.imbalance.check.interval.seconds", within(1, i64::MAX),

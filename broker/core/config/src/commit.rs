@@ -39,20 +39,12 @@ impl CommitMode {
     ///
     /// # Errors
     /// A sentence with the remedy.
-    pub(super) fn check(self, is_durable: bool, level: MetadataLevel) -> Result<(), String> {
-        if self == Self::Isr {
-            Ok(())
-        } else if !is_durable {
+    pub(super) fn check(self, is_durable: bool) -> Result<(), String> {
+        if self == Self::Quorum && !is_durable {
             Err("ringlane.commit=quorum needs ringlane.durable=true, because elections rely on \
                  replicas to keep what they have acknowledged; with ringlane.durable=false, set \
                  ringlane.commit=isr, too"
                 .into())
-        } else if level < MetadataLevel::V7 {
-            Err(format!(
-                "ringlane.commit=quorum needs {}, and the cluster has {level}; finish the upgrade \
-                 first",
-                MetadataLevel::V7
-            ))
         } else {
             Ok(())
         }
@@ -86,13 +78,10 @@ pub fn check_page_cache_default(image: &ClusterImage) -> Result<(), String> {
 /// A sentence with the remedy.
 pub fn check_commit<'a>(
     after: &TopicConfig,
-    changed: impl Iterator<Item = &'a str> + Clone,
-    level: MetadataLevel,
+    mut changed: impl Iterator<Item = &'a str>,
 ) -> Result<(), String> {
-    if changed.clone().any(|key| key == "ringlane.commit") {
-        after.commit.check(after.durable, level)
-    } else if changed.clone().any(|key| key == "ringlane.durable") {
-        after.commit.check(after.durable, MetadataLevel::LATEST)
+    if changed.any(|key| ["ringlane.commit", "ringlane.durable"].contains(&key)) {
+        after.commit.check(after.durable)
     } else {
         Ok(())
     }

@@ -26,13 +26,6 @@ pub(crate) async fn handle(request: Request) -> Handled {
 async fn unregister(request: &Request, node: i32) -> Result<(), (ErrorCode, String)> {
     request.require(Operation::Alter, Resource::CLUSTER).map_err(errors::with_message)?;
     let shard = &request.shard;
-    if shard.image.current().metadata_level() < MetadataLevel::V3 {
-        let text = format!(
-            "Unregistering a controller needs {}; finish the upgrade first.",
-            MetadataLevel::V3
-        );
-        return Err((ErrorCode::UNSUPPORTED_VERSION, text));
-    }
     let quorum = quorum::state(shard).await;
     if !quorum.members.iter().any(|known| known.member.node == node) {
         let text = format!("Controller ID {node} is not currently registered.");

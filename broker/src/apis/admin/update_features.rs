@@ -57,11 +57,9 @@ async fn update(request: &Request, message: &UpdateFeaturesRequest<'_>) -> Fate 
         updates.map(|update| (update.feature.to_owned(), update.max_version_level)).collect();
     let nodes = node_features(shard).await;
     let image = shard.image.current();
-    let requested = levels.get(MetadataLevel::FEATURE).copied().map(MetadataLevel);
-    let metadata = requested.unwrap_or_else(|| image.metadata_level());
     for update in &message.feature_updates {
         let checked = check(&image, shard.broker().0, update)
-            .and_then(|()| check_cluster(&image, &nodes, metadata, update));
+            .and_then(|()| check_cluster(&image, &nodes, update));
         if let Err(why) = checked {
             let (level, feature) = (update.max_version_level, update.feature);
             let text = format!(
@@ -74,12 +72,7 @@ async fn update(request: &Request, message: &UpdateFeaturesRequest<'_>) -> Fate 
     if message.validate_only || levels.is_empty() {
         return (ErrorCode::NONE, None);
     }
-    let outcome = if metadata >= MetadataLevel::V2 {
-        cluster::forward_extension(shard, Extension::FinalizeFeatures(levels)).await
-    } else {
-        cluster::forward(shard, cluster::Mode::Carry, Command::UpdateFeatures(levels)).await
-    };
-    match outcome {
+    match cluster::forward_extension(shard, Extension::FinalizeFeatures(levels)).await {
         Ok(Outcome::Done) => (ErrorCode::NONE, None),
         Ok(Outcome::Refused(error)) => (errors::of_command(&error), Some(error.to_string())),
         _ => (ErrorCode::REQUEST_TIMED_OUT, None),
@@ -127,11 +120,10 @@ async fn node_features(shard: &Rc<Shard>) -> Vec<Advertisement> {
     shard.router.call(shard, CONTROLLER_SHARD, collect).await
 }
 
-/// Checks an update against every node. `metadata` is the metadata level after the request.
+/// Checks an update against every node.
 fn check_cluster(
     image: &ClusterImage,
     nodes: &[Advertisement],
-    metadata: MetadataLevel,
     update: &FeatureUpdateKey,
 ) -> Result<(), String> {
     let level = update.max_version_level;
@@ -150,14 +142,6 @@ fn check_cluster(
         if let Some(Advertisement { node, .. }) = nodes.iter().find(|node| !node.is_reachable) {
             return Err(format!("Node {node} does not respond; start it, or remove it."));
         }
-    }
-    let needed = match level {
-        _ if features::is_group_protocol(update.feature) => MetadataLevel::V3,
-        0 => MetadataLevel::V2,
-        _ => MetadataLevel::V1,
-    };
-    if metadata < needed {
-        return Err(format!("Level {level} needs {needed}; finish the upgrade first."));
     }
     for Advertisement { node, features, .. } in nodes {
         let levels = features.levels(update.feature);

@@ -43,7 +43,6 @@ pub(super) async fn change(request: &Request, action: Action) -> Result<Value, F
             let ids = image.brokers().map(|broker| broker.id);
             Ok(ids.filter(|id| cordons::is_any_stored(&image, *id)).map(|id| id.0).collect())
         }
-        _ => Err(failure(ChangeError::Unsupported)),
     }
 }
 
@@ -64,8 +63,6 @@ async fn throttle(request: &Request, targets: Vec<(String, i32, Vec<i32>)>) -> R
         return Err((errors::of_command(&why), text));
     } else if !manual::has_copies(&image, &asked) {
         return Ok(());
-    } else if image.metadata_level() < MetadataLevel::V3 {
-        return Err(failure(ChangeError::Unsupported));
     }
     let survey = survey::take(shard, &image, false).await;
     let marks = |image: &ClusterImage| {
@@ -184,7 +181,6 @@ pub(super) async fn checkpoint(request: &Request, _: Checkpoint) -> Result<(), F
 
 fn failure(error: ChangeError) -> Failure {
     let code = match error {
-        ChangeError::Unsupported => ErrorCode::UNSUPPORTED_VERSION,
         ChangeError::UnknownBroker(_) => ErrorCode::BROKER_ID_NOT_REGISTERED,
         _ => ErrorCode::INVALID_REQUEST,
     };

@@ -28,13 +28,12 @@ const LIST_CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) async fn list(
     request: &Request,
-    call: ListEndpoints,
+    _: ListEndpoints,
 ) -> Result<Vec<EndpointInfo>, Failure> {
     _ = request.shard.reactor.timeout(LIST_CATCH_UP_TIMEOUT, catch_up(request)).await;
     let (image, mut all) = (request.shard.image.current(), Vec::new());
     for (name, endpoint) in endpoints::all(&image) {
-        let info = describe(request, name, &endpoint);
-        all.extend((call.knows_all_schemes || info.scheme.is_of_0_7()).then_some(info));
+        all.push(describe(request, name, &endpoint));
         request.shard.reactor.yield_if_due().await;
     }
     Ok(all)
@@ -72,13 +71,6 @@ pub(super) async fn create(
             return Err(invalid("Specify exactly one principal, such as User:github."));
         }
         matching::check_principal(principal).map_err(invalid)?;
-        if !scheme.is_of_0_7() && image.metadata_level() < MetadataLevel::V10 {
-            let text = format!(
-                "This authentication scheme needs {}; finish the upgrade first.",
-                MetadataLevel::V10
-            );
-            return Err(invalid(text));
-        }
         if image.topic(topic).is_none() {
             let text = format!("There is no topic {topic:.249}; create it first.");
             return Err((ErrorCode::RESOURCE_NOT_FOUND, text));

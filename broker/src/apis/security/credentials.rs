@@ -17,9 +17,6 @@ pub(super) const ATTEMPTS_MAX: usize = 16;
 
 /// Commits `changes`, and waits until this broker has applied them.
 pub(super) async fn commit(request: &Request, changes: Vec<RecordChange>) -> Result<(), ErrorCode> {
-    if request.shard.image.current().metadata_level() < MetadataLevel::V2 {
-        return Err(ErrorCode::UNSUPPORTED_VERSION);
-    }
     match cluster::submit_extension(&request.shard, Extension::AlterRecords(changes)).await {
         Ok(Outcome::Done) => Ok(()),
         Ok(Outcome::Refused(error)) => Err(errors::of_command(&error)),

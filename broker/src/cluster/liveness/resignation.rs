@@ -72,9 +72,6 @@ impl Duties {
                     duties.unreplicated += 1;
                     continue;
                 }
-                if is_left_to_fencing(image, id, state, own, stays) {
-                    continue;
-                }
                 if duties.led == 0 {
                     duties.example = format!("{}-{index}", topic.name);
                 }
@@ -85,21 +82,6 @@ impl Duties {
         }
         duties
     }
-}
-
-/// Below metadata level 8, a follower that joins the ISR after the announcement of the shutdown is
-/// elected only once `own` has exited.
-fn is_left_to_fencing(
-    image: &ClusterImage,
-    id: PartitionId,
-    state: &Partition,
-    own: BrokerId,
-    stays: &dyn Fn(BrokerId) -> bool,
-) -> bool {
-    image.metadata_level() < MetadataLevel::V8
-        && !image.is_eligible(own)
-        && slack_of(image, id) == 0
-        && state.isr.iter().any(|broker| stays(*broker))
 }
 
 /// Returns whether a quorum election is open that can elect a broker which stays, but perhaps not

@@ -191,7 +191,7 @@ pub(crate) async fn advance_at_shutdown(shard: &Rc<Shard>, directories: &Directo
 }
 
 pub(super) fn is_needed(image: &ClusterImage) -> bool {
-    is_in_cluster(image) && image.metadata_level() >= MetadataLevel::V2
+    is_in_cluster(image)
 }
 
 /// Returns whether the controller has recorded the new generation.

@@ -102,10 +102,7 @@ pub(crate) async fn withdraw_stale(
         // A copy has no trace of logs that were created after it.
         keys.extend(absent(shard, &image, all));
     }
-    // Below level 5, the controller would elect the best log although another may be missing.
-    let needs_operator = image.metadata_level() < MetadataLevel::V5;
-    let how = if needs_operator { Withdrawal::Lost } else { Withdrawal::Stale };
-    withdraw(shard, &keys, how).await?;
+    withdraw(shard, &keys, Withdrawal::Stale).await?;
     if are_all_there && !all.iter().any(|open| open.has_undecided_log) {
         for open in all.iter().filter(|open| open.may_lack_logs) {
             // One that stays only repeats the search for absent logs.

@@ -144,8 +144,7 @@ impl Repair<'_> {
     fn healthy_leader(&self) -> Option<Peer<'_>> {
         let image = self.shard.image.current();
         let replica = state_of(&image, self.key)?.leader_core()?;
-        let is_healthy = image.metadata_level() >= MetadataLevel::V2
-            && ReplicaFault::of(&image, id_of(self.key), replica).is_none();
+        let is_healthy = ReplicaFault::of(&image, id_of(self.key), replica).is_none();
         self.leader().filter(|_| is_healthy)
     }
 

@@ -81,9 +81,6 @@ fn due_commands(shard: &Shard, image: &ClusterImage) -> Vec<Extension> {
         shard.partitions.find(*key).map_or(is_here, |it| it.log.log_end().offset() < *end)
     });
     let faults = assess_all(shard, image);
-    if image.metadata_level() < MetadataLevel::V2 {
-        return Vec::new();
-    }
     let core = CoreIndex(shard.reactor.shard().0);
     let report = FaultReport { broker: own.id, epoch: own.epoch, core, faults };
     let report = report.is_due(image).then_some(Extension::ReportFaults(report));
@@ -164,8 +161,7 @@ pub(super) fn assess(shard: &Shard, key: PartitionKey, health: &Health) -> Optio
 fn must_pause(image: &ClusterImage, key: PartitionKey, own: BrokerId, fault: ReplicaFault) -> bool {
     let Some(state) = state_of(image, key) else { return false };
     let leaders_fault = state.leader_core().and_then(|at| ReplicaFault::of(image, id_of(key), at));
-    let is_tolerated = fault == ReplicaFault::Damaged
-        && (leaders_fault.is_some() || image.metadata_level() < MetadataLevel::V2);
+    let is_tolerated = fault == ReplicaFault::Damaged && leaders_fault.is_some();
     !state.isr.contains(&own) && !is_tolerated
 }
 

@@ -14,7 +14,7 @@ use tracing::{info, warn};
 use super::{Follower, follows, producers};
 use crate::partition::{Alignment, Partition};
 use crate::replication::errors::Cause;
-use crate::replication::message::{Align, LeaderMessage, Position, V2};
+use crate::replication::message::{Align, LeaderMessage, Position};
 use crate::replication::truncated;
 use crate::shard::replication::Header;
 use crate::shard::replication::followings::{Slot, State, Subscription};
@@ -25,7 +25,6 @@ impl Follower {
         &self,
         header: Header,
         message: LeaderMessage,
-        version: u16,
         frame_bytes: usize,
     ) {
         let slot = self.following.slot(header.key);
@@ -37,7 +36,7 @@ impl Follower {
                 self.following.change(header, |current| current.state = State::Aligning);
                 partition.log.producer_state().date_copies(None);
                 // Other partitions go on while this one waits for the disk.
-                let align = self.clone().align(header, partition, align, version);
+                let align = self.clone().align(header, partition, align);
                 self.shard.reactor.spawn(Queue::Replication, align).detach();
             }
             (LeaderMessage::Batches(position, records), State::Running(from)) => {
@@ -67,14 +66,12 @@ impl Follower {
         }
     }
 
-    async fn align(self, header: Header, partition: Rc<Partition>, mut align: Align, version: u16) {
+    async fn align(self, header: Header, partition: Rc<Partition>, mut align: Align) {
         let current = self.following.current(header).filter(|_| follows(&partition, header));
         let Some(Subscription { must_reset, was_aligned, overlap, .. }) = current else { return };
         let log = partition.summary();
         if must_reset {
             align.truncate_to = None;
-        } else if version < V2 {
-            align.truncate_to = truncation_of_v1(align, &log, self.is_electable(&partition));
         }
         // The leader has deleted or compacted the records before these offsets on purpose. An
         // incomplete copy that leads never had the last record before its purged end.
@@ -161,8 +158,8 @@ impl Follower {
         self.following.ready.mark_ready(header.key);
     }
 
-    /// Returns the offset before which a record may have replaced another one. Before version 3,
-    /// leaders did not say how far their batches were compacted, so any committed record may have.
+    /// Returns the offset before which a record may have replaced another one. A log that an old
+    /// release has copied does not record that, so any committed record may have.
     fn compacted_end(&self, partition: &Partition) -> Offset {
         let log = &partition.log;
         if log.config().compaction.is_some() && !self.is_electable(partition) {
@@ -344,14 +341,6 @@ fn reset(align: Align, overlap: Option<(Offset, Offset)>) -> Alignment {
     Alignment::Reset { start: first_batch.map_or(log_start, |(base, _)| base), purged_end }
 }
 
-/// Completes the response of a leader of version 1, which compares only epochs. Deleted records no
-/// longer have any.
-fn truncation_of_v1(align: Align, log: &LogSummary, is_electable: bool) -> Option<Offset> {
-    let (common, start) = (align.truncate_to?, log.start.max(align.log_start));
-    let is_trusted = common >= start || is_electable || log.start == align.log_start;
-    (is_trusted && start <= log.end).then_some(common.max(start))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -380,11 +369,4 @@ mod tests {
         }
     }
 
-    #[test]
-    fn a_later_log_start_than_that_of_a_version_1_leader_is_trusted_only_in_the_isr() {
-        let align = Align::plain(Some(Offset(1)), Offset(0), Offset(0));
-        let log = LogSummary::new(Offset(8), Some(Offset::ZERO), Offset(10), Vec::new());
-        assert_eq!(truncation_of_v1(align, &log, true), Some(Offset(8)));
-        assert_eq!(truncation_of_v1(align, &log, false), None);
-    }
 }

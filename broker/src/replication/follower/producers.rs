@@ -26,7 +26,6 @@ pub(super) fn may_be_missing(shard: &Shard, partition: &Partition) -> bool {
         && partition.log_end() > Offset::ZERO
         && partition.size_bytes() == 0
         && partition.log.producer_count() == 0
-        && shard.image.current().metadata_level() >= MetadataLevel::V3
 }
 
 /// Copies the state at the start of the empty log, durably.

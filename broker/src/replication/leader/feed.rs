@@ -12,7 +12,7 @@ use ringlane_sorted::SortedMap;
 
 use super::history::History;
 use crate::partition::{NewBatch, Observer, Partition, PartitionHandle, PartitionKey};
-use crate::replication::message::{LeaderFrame, Position, V4, V8};
+use crate::replication::message::{LeaderFrame, Position, V8};
 use crate::shard::Shard;
 use crate::shard::replication::Header;
 use crate::shard::replication::ready_queue::ReadyQueue;
@@ -105,7 +105,7 @@ impl Observer for Subscription {
 impl Feed {
     pub(super) fn new(shard: Rc<Shard>, follower: Subscriber, version: u16) -> Rc<Self> {
         let (subscriptions, taken, room, behind, history, follower_throttle) = Default::default();
-        let open = LeaderFrame::new(version).into();
+        let open = LeaderFrame::default().into();
         Rc::new(Self {
             shard,
             follower,
@@ -249,7 +249,6 @@ impl Feed {
         // DeleteRecords waits until the followers have the new log start. A successor below the
         // minimum ISR could not advance its high watermark by itself.
         let may_wait = batches.is_empty()
-            && self.version >= V4
             && !to.has_consumers.get()
             && partition.can_spare_a_replica()
             && sent.is_some_and(|(_, sent_start)| sent_start == position.log_start);

@@ -25,7 +25,6 @@ pub(super) struct Flow<'a> {
     shard: &'a Shard,
     pub(super) link: FollowerLink,
     /// A follower of an older release sends none, and only its socket bounds it.
-    gets_receipts: bool,
     window: RefCell<Window>,
     frame_size: Cell<FrameSize>,
     /// The pieces without a receipt. A window of frames bounds them.
@@ -39,7 +38,7 @@ pub(super) struct Flow<'a> {
 }
 
 impl<'a> Flow<'a> {
-    pub(super) fn new(shard: &'a Shard, link: FollowerLink, gets_receipts: bool) -> Self {
+    pub(super) fn new(shard: &'a Shard, link: FollowerLink) -> Self {
         let (now, wall_clock_ms) = (shard.reactor.now(), shard.reactor.wall_clock_ms());
         let mut window = Window::new(&WindowLimits::STREAM, now).aligned_to(wall_clock_ms);
         // A stream that opens behind the queue of the others never sees the link without one.
@@ -48,7 +47,6 @@ impl<'a> Flow<'a> {
             shard,
             turns: Turns::new(link.clone()).into(),
             link,
-            gets_receipts,
             window: window.into(),
             frame_size: Cell::new(FrameSize::INITIAL),
             pieces: RefCell::default(),
@@ -61,9 +59,6 @@ impl<'a> Flow<'a> {
 
     /// Returns how many bytes are soon sent, so that a new record may wait behind them.
     pub(super) fn frame_bytes(&self) -> usize {
-        if !self.gets_receipts {
-            return usize::MAX;
-        }
         let (size, now) = (self.frame_size.get(), self.shard.reactor.coarse_now());
         self.pieces.borrow().front().map_or(size.bytes, |oldest| {
             size.awaiting(oldest.in_flight(), oldest.delay(now), self.window.borrow().base())
@@ -106,9 +101,6 @@ impl<'a> Flow<'a> {
     /// Waits until some of a frame's `bytes` may be sent, and counts them. Returns how many.
     /// `has_live` says whether live records wait behind the frame.
     pub(super) async fn admit(&self, bytes: usize, mut has_live: impl FnMut() -> bool) -> usize {
-        if !self.gets_receipts {
-            return bytes;
-        }
         let mut shared_room = usize::MAX;
         if self.turns.borrow().has_unsent() {
             let began = self.shard.reactor.coarse_now();
@@ -138,7 +130,7 @@ impl<'a> Flow<'a> {
     /// Queues for `bytes` of history. Returns when to ask again, or `None` if they may be sent.
     pub(super) fn ask_for_turn(&self, bytes: usize) -> Option<Duration> {
         let now = self.shard.reactor.coarse_now();
-        let pause = self.gets_receipts.then(|| self.turns.borrow_mut().ask(bytes, now))?;
+        let pause = self.turns.borrow_mut().ask(bytes, now);
         self.asked.notify_all();
         match (pause, self.waits_since.take()) {
             (Some(_), since) => self.waits_since.set(since.or(Some(now))),

@@ -63,7 +63,7 @@ impl Sender<'_> {
         let (shard, feed) = (&self.feed.shard, self.feed);
         self.flow.room().await;
         let is_slow = self.flow.is_slow(FRAME_BYTES);
-        let (mut frame, mut deadline, mut last) = (LeaderFrame::new(feed.version), None, None);
+        let (mut frame, mut deadline, mut last) = (LeaderFrame::default(), None, None);
         loop {
             let notified = feed.behind.notified();
             let limit = FRAME_BYTES.min(self.flow.frame_bytes());

@@ -18,9 +18,7 @@ pub(in crate::raft) struct Evidence<'a> {
 
 /// Orders clusters by how likely the operator means them.
 pub(in crate::raft) fn rank(report: &Report) -> (bool, bool, bool) {
-    // An older release does not say what it has.
-    let has_topics = report.status.has_topics || report.is_older_release;
-    (report.voter_count() > 1, has_topics, report.status.is_serving)
+    (report.voter_count() > 1, report.status.has_topics, report.status.is_serving)
 }
 
 /// Returns a node of the cluster that this node has to give way to.

@@ -129,7 +129,7 @@ async fn greet_unknown_active(node: &Node, survey: &Survey) {
 
 /// Brings back an observer that was dropped from the membership while it was cut off.
 async fn rejoin_if_forgotten(node: &Node, survey: &Survey) {
-    for peer in survey.peers.iter().filter(|peer| !peer.is_older_release) {
+    for peer in &survey.peers {
         let mut members = peer.status.members.iter();
         if let Some((id, active)) = &peer.greeting.active
             && !members.any(|member| node_of(member.id) == node.0.member.node)

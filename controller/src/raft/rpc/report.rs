@@ -14,21 +14,15 @@ pub(in crate::raft) struct Report {
     pub(in crate::raft) claimants: Vec<Claimant>,
     /// See [`Roster::unheard`].
     pub(in crate::raft) unheard: Vec<i32>,
-    /// It sent no trailer, so `status` is empty.
-    pub(in crate::raft) is_older_release: bool,
 }
 
 impl Report {
     pub(in crate::raft) fn new(greeting: Greeting, trailer: Trailer) -> Self {
-        let is_older_release = trailer.sender.is_none();
-        let (cluster_id, generation) = match trailer.sender {
-            Some(sender) => (sender.cluster_id, sender.generation),
-            None => (String::new(), greeting.is_in_cluster.then_some(0)),
-        };
-        let older = || Status { is_serving: greeting.active.is_some(), ..Status::default() };
-        let status = trailer.status.unwrap_or_else(older);
+        let (cluster_id, generation) =
+            trailer.sender.map(|sender| (sender.cluster_id, sender.generation)).unwrap_or_default();
+        let status = trailer.status.unwrap_or_default();
         let Roster { claimants, unheard, .. } = trailer.roster.unwrap_or_default();
-        Self { greeting, cluster_id, generation, status, claimants, unheard, is_older_release }
+        Self { greeting, cluster_id, generation, status, claimants, unheard }
     }
 
     pub(in crate::raft) fn node(&self) -> i32 {
@@ -51,7 +45,7 @@ impl Report {
     }
 
     fn has_raft_log(&self) -> bool {
-        !self.status.members.is_empty() || (self.is_older_release && self.greeting.is_in_cluster)
+        !self.status.members.is_empty()
     }
 
     pub(in crate::raft) fn has_other_cluster_id(&self, other: &Self) -> bool {

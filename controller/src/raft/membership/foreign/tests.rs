@@ -17,7 +17,6 @@ fn starting(node: i32, cluster: u64, voters: &[i32]) -> Report {
         status: Status { members, is_growing, ..Status::default() },
         claimants: Vec::new(),
         unheard: Vec::new(),
-        is_older_release: false,
     }
 }
 

@@ -125,15 +125,10 @@ fn only_super_users_found_a_closed_cluster() {
 }
 
 #[test]
-fn acls_need_an_authorizer_and_a_finished_upgrade() {
+fn acls_need_an_authorizer() {
     let mut brokers = Brokers::new(Options::seed(0), 1);
-    brokers.set("ringlane.metadata.auto.upgrade=false");
-    for expected in [ErrorCode::SECURITY_DISABLED, ErrorCode::UNSUPPORTED_VERSION] {
-        brokers.start();
-        assert_eq!(add(&mut brokers, vec![acl(Allow, All, TOPIC)]), Some(expected));
-        brokers.stop([1]);
-        guarded::enable(&mut brokers);
-    }
+    brokers.start();
+    assert_eq!(add(&mut brokers, vec![acl(Allow, All, TOPIC)]), Some(ErrorCode::SECURITY_DISABLED));
 }
 
 #[test]

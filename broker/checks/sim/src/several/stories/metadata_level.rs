@@ -67,13 +67,12 @@ fn a_new_cluster_has_the_latest_level_and_stores_level_0_of_a_feature() {
 fn an_operator_raises_a_held_level_only_while_all_nodes_respond() {
     const REFUSED: ErrorCode = ErrorCode::INVALID_UPDATE_VERSION;
     let mut brokers = held(0);
-    assert_eq!(update(&mut brokers, TRANSACTIONS, 0, DOWNGRADE), REFUSED);
     brokers.stop([3]);
-    assert_eq!(update(&mut brokers, METADATA, 2, UPGRADE), REFUSED);
+    assert_eq!(update(&mut brokers, METADATA, 11, UPGRADE), REFUSED);
     brokers.start();
-    assert_eq!(update(&mut brokers, METADATA, 2, UPGRADE), ErrorCode::NONE);
-    assert_eq!(update(&mut brokers, METADATA, 1, DOWNGRADE), REFUSED);
-    assert_eq!(level(&mut brokers, METADATA), 2);
+    assert_eq!(update(&mut brokers, METADATA, 11, UPGRADE), ErrorCode::NONE);
+    assert_eq!(update(&mut brokers, METADATA, 10, DOWNGRADE), REFUSED);
+    assert_eq!(level(&mut brokers, METADATA), 11);
 }
 
 #[test]
@@ -81,7 +80,7 @@ fn the_level_rises_when_the_last_node_allows_it() {
     let mut brokers = held(1);
     brokers.set("ringlane.metadata.auto.upgrade=true");
     for node in brokers.nodes() {
-        assert_eq!(level(&mut brokers, METADATA), 1);
+        assert_eq!(level(&mut brokers, METADATA), MetadataLevel::OLDEST.0);
         brokers.stop([node]);
         brokers.start();
         brokers.simulation.run_for(Duration::from_secs(3));
@@ -89,16 +88,3 @@ fn the_level_rises_when_the_last_node_allows_it() {
     assert_eq!(level(&mut brokers, METADATA), MetadataLevel::LATEST.0);
 }
 
-#[test]
-fn the_new_group_protocols_are_off_until_the_upgrade_is_finished() {
-    const FEATURES: [&str; 3] = ["group.version", "share.version", "streams.version"];
-    let mut brokers = held(0);
-    for next in [2, 3] {
-        assert_eq!(FEATURES.map(|feature| level(&mut brokers, feature)), [0; 3]);
-        let refused = update(&mut brokers, FEATURES[0], 1, UPGRADE);
-        assert_eq!(refused, ErrorCode::INVALID_UPDATE_VERSION);
-        assert_eq!(update(&mut brokers, METADATA, next, UPGRADE), ErrorCode::NONE);
-    }
-    assert_eq!(update(&mut brokers, FEATURES[2], 0, DOWNGRADE), ErrorCode::NONE);
-    assert_eq!(FEATURES.map(|feature| level(&mut brokers, feature)), [1, 2, 0]);
-}

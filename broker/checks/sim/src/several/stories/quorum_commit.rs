@@ -208,17 +208,11 @@ fn a_reassignment_deletes_no_replica_before_the_lagging_one_has_caught_up() {
 }
 
 #[test]
-fn the_setting_is_refused_without_durability_or_the_metadata_level() {
+fn the_setting_is_refused_without_durability() {
     const REFUSED: Result<(), Option<ErrorCode>> = Err(Some(ErrorCode::INVALID_CONFIG));
     let (mut brokers, _) = cluster(0, 3);
     assert_eq!(configure(&mut brokers, &[("ringlane.durable", "false")]), REFUSED);
     let both = &[("ringlane.durable", "false"), ("ringlane.commit", "isr")];
     assert_eq!(configure(&mut brokers, both), Ok(()));
     assert_eq!(configure(&mut brokers, &[("ringlane.commit", "quorum")]), REFUSED);
-
-    let mut held = Brokers::new(Options::seed(0), 3);
-    held.set("ringlane.metadata.auto.upgrade=false");
-    held.start();
-    create(&mut held, 3);
-    assert_eq!(configure(&mut held, &[("ringlane.commit", "quorum")]), REFUSED);
 }

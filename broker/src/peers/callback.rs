@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use bytes::{Buf, BufMut};
 use ringlane_controller::{Answer, CallError, Endpoint, Lane, Transport};
-use ringlane_reactor::{Instant, OneshotReceiver, Queue, Reactor, Task, oneshot};
+use ringlane_reactor::{Backoff, Instant, OneshotReceiver, Queue, Reactor, Task, oneshot};
 use ringlane_sorted::SortedMap;
 use tracing::debug;
 
@@ -196,18 +196,17 @@ async fn offer(shard: Rc<Shard>, controller: Endpoint, lane: Lane, own: Caller) 
     while shard.controller_if_running().is_none() {
         shard.reactor.sleep(RETRY_MIN).await;
     }
-    let mut pause = RETRY_MIN;
+    let mut backoff = Backoff::new(RETRY_MIN, RETRY_MAX);
     loop {
         match connect(&shard, &controller, lane, &own).await {
             Ok(link) => {
                 serve_controller(shard.clone(), link).await;
-                pause = RETRY_MIN;
+                backoff.reset();
             }
             // This broker's own requests fail for the same reason, and report it.
             Err(error) => debug!("cannot connect to the controller at {controller}: {error}"),
         }
-        shard.reactor.sleep(pause).await;
-        pause = RETRY_MAX.min(pause * 2);
+        shard.reactor.sleep(backoff.next_delay()).await;
     }
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use ringlane_batch::TopicId;
 use ringlane_controller::{ClusterImage, Extension, RecordChange, RecordKind};
-use ringlane_reactor::Instant;
+use ringlane_reactor::{Backoff, Instant};
 use ringlane_remote::{Deletions, Error, Head, delete_topic};
 use ringlane_sorted::SortedMap;
 use serde_json::json;
@@ -23,8 +23,8 @@ use crate::shard::tiering::parse_head_key;
 const REPEAT_MS: i64 = 24 * 3600 * 1000;
 const HEADS_PER_COMMAND_MAX: usize = 10_000;
 
-/// When the deletion of each topic is repeated, and the pause before that.
-type Schedule = SortedMap<TopicId, (Instant, Duration)>;
+/// When the deletion of each topic is repeated, and the pauses after that.
+type Schedule = SortedMap<TopicId, (Instant, Backoff)>;
 
 pub(super) async fn run(shard: Rc<Shard>, interval: Duration) {
     let mut schedule = Schedule::new();
@@ -49,7 +49,8 @@ async fn collect(shard: &Rc<Shard>, schedule: &mut Schedule, first: Duration) ->
     for (key, record) in shard.image.current().records(RecordKind::REMOTE_DELETIONS) {
         let deletion = serde_json::from_slice::<(String, i64)>(&record.bytes);
         let (Ok(id), Ok((name, at_ms))) = (key.try_into().map(TopicId), deletion) else { continue };
-        let (due, pause) = schedule.get(&id).copied().unwrap_or((shard.reactor.now(), first));
+        let new = (shard.reactor.now(), Backoff::new(first, Duration::MAX));
+let (due, mut backoff) = schedule.get(&id).copied().unwrap_or(new);
         if shard.reactor.now() < due {
             continue;
         }
@@ -60,7 +61,7 @@ async fn collect(shard: &Rc<Shard>, schedule: &mut Schedule, first: Duration) ->
         if let Err(error) = Deletions::add(store, id, at_ms).await {
             debug!(topic = name, "the remote store does not list the deletion yet: {error}");
         }
-        schedule.insert(id, (shard.reactor.now() + pause, pause * 2));
+        schedule.insert(id, (shard.reactor.now() + backoff.next_delay(), backoff));
         if shard.reactor.expiry_clock_ms(REPEAT_MS) - at_ms > REPEAT_MS {
             let forget = RecordChange::delete(RecordKind::REMOTE_DELETIONS, key.to_vec());
             submit(shard, Extension::AlterRecords(vec![forget])).await?;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ringlane_reactor::{Instant, Reactor};
+use ringlane_reactor::{Backoff, Instant, Reactor};
 
 use ringlane_wire::ErrorCode;
 
@@ -17,8 +17,7 @@ const CONCURRENT_PAUSE: Duration = Duration::from_millis(20);
 /// The pause before the retry number `attempt` (from 0): doubling from `min` to `max`, less up to a fifth by chance, so that
 /// clients that failed together do not come back together (KIP-580).
 pub(crate) fn pause(attempt: u32, min: Duration, max: Duration, random: u64) -> Duration {
-    let doubled = min.saturating_mul(1u32.checked_shl(attempt).unwrap_or(u32::MAX));
-    let pause = doubled.min(max);
+    let pause = Backoff::new(min, max).delay_after(attempt);
     pause.saturating_sub(pause / 5 * (random % 1024) as u32 / 1024)
 }
 

@@ -113,8 +113,7 @@ impl Call for RevokeEndpoint {
 /// Asks for all endpoints. It needs Describe on the cluster.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct ListEndpoints {
-    /// Release 0.7 does not send this. It gets only its own schemes, because another would make it
-    /// fail on the whole list.
+    /// Without this, a broker of release 0.9.0 leaves out the schemes that 0.7.0 lacked.
     #[serde(default)]
     pub knows_all_schemes: bool,
 }

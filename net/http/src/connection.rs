@@ -5,7 +5,7 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_reactor::{Instant, Notify, OneshotSender, Reactor};
+use ringlane_reactor::{Backoff, Instant, Notify, OneshotSender, Reactor};
 
 use crate::progress::{Meter, PROGRESS_BYTES_MIN};
 
@@ -149,10 +149,9 @@ impl State {
 
     /// Returns once no receipt waits for its response.
     pub(crate) async fn confirm(&self) {
-        let mut pause = ACKNOWLEDGEMENT_PAUSE_MIN;
+        let mut backoff = Backoff::new(ACKNOWLEDGEMENT_PAUSE_MIN, ACKNOWLEDGEMENT_PAUSE_MAX);
         while !self.try_confirm() {
-            self.reactor.sleep(pause).await;
-            pause = (pause * 2).min(ACKNOWLEDGEMENT_PAUSE_MAX);
+            self.reactor.sleep(backoff.next_delay()).await;
         }
     }
 

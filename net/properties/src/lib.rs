@@ -10,9 +10,9 @@ mod providers;
 mod secret;
 mod spelling;
 mod syntax;
+mod text;
 mod units;
 mod url;
-mod utf16;
 
 pub use home::expand_home;
 pub use properties::Properties;
@@ -21,4 +21,4 @@ pub use providers::Providers;
 pub use secret::{HIDDEN, Secret, is_secret, is_sensitive};
 pub use spelling::{did_you_mean, nearest_name};
 pub use units::{AmountError, Unit, in_unit_of_setting, months_warning};
-pub use utf16::Utf16;
+pub use text::{NotText, decode_text, without_mark};

@@ -110,9 +110,9 @@ impl Providers {
             return Err(format!("write the reference as ${{{provider}:DIRECTORY:FILE_NAME}}"));
         }
         let path = Path::new(path).join(name);
-        let text = String::from_utf8(self.read_allowed(provider, &path)?)
-            .map_err(|_| format!("{} is not UTF-8 text", path.display()))?;
-        Ok(text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']).to_owned())
+        let bytes = self.read_allowed(provider, &path)?;
+        let text = crate::decode_text(&bytes).map_err(|it| format!("{}: {it}", path.display()))?;
+        Ok(text.trim_end_matches(['\r', '\n']).to_owned())
     }
 
     fn read_allowed(&self, provider: &str, path: &Path) -> Result<Vec<u8>, String> {

@@ -2,7 +2,7 @@
 //! with `#` or `!`, continuation lines and backslash escapes. Java decodes Latin-1. Here a line
 //! that is valid UTF-8 is read as such, and a file may be UTF-16 with a byte order mark.
 
-use crate::Utf16;
+use crate::text::{NotText, decode_text, without_mark};
 
 /// One entry of a file.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -29,20 +29,10 @@ const SAVE_AS_UTF_8: &str = "is neither UTF-8 nor Latin-1: save the file as UTF-
 /// # Errors
 /// The first line whose characters cannot be told.
 pub(super) fn decode(file: &[u8]) -> Result<String, Fault> {
-    if file.starts_with(b"\xff\xfe\0\0") {
-        return Err(Fault { line: 1, problem: SAVE_AS_UTF_8 });
-    }
-    let Some((order, bytes)) = Utf16::marked(file) else {
-        return Ok(decode_lines(file.strip_prefix(b"\xef\xbb\xbf").unwrap_or(file)));
-    };
-    match order.decode(bytes) {
-        (text, []) => Ok(text),
-        // Half a character is harmless in a comment. Elsewhere `parse` refuses the zero.
-        (text, [_]) => Ok(text + "\0"),
-        (text, _) => {
-            let line = lines(&(text + "?")).count();
-            Err(Fault { line, problem: "is damaged UTF-16: save the file as UTF-8" })
-        }
+    match (decode_text(file), encoding_rs::Encoding::for_bom(without_mark(file))) {
+        (Ok(text), _) => Ok(text.into_owned()),
+        (Err(NotText { line }), Some(_)) => Err(Fault { line, problem: SAVE_AS_UTF_8 }),
+        (Err(_), None) => Ok(decode_lines(without_mark(file))),
     }
 }
 

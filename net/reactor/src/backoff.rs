@@ -23,6 +23,11 @@ impl Backoff {
         delay
     }
 
+    /// Returns the delay after `failures` earlier ones, for callers that keep only that count.
+    pub fn delay_after(self, failures: u32) -> Duration {
+        self.first.saturating_mul(2_u32.saturating_pow(failures)).min(self.max)
+    }
+
     /// Begins again, after a success.
     pub fn reset(&mut self) {
         self.next = self.first;
@@ -33,6 +38,7 @@ impl Backoff {
 fn delays_double_up_to_the_maximum_until_a_reset() {
     let mut backoff = Backoff::new(Duration::from_millis(10), Duration::from_millis(50));
     assert_eq!([(); 5].map(|()| backoff.next_delay().as_millis()), [10, 20, 40, 50, 50]);
+    assert_eq!([0, 2, u32::MAX].map(|it| backoff.delay_after(it).as_millis()), [10, 40, 50]);
     backoff.reset();
     assert_eq!(backoff.next_delay().as_millis(), 10);
 }

@@ -140,7 +140,7 @@ impl Text {
 
 /// Returns the token in the content of a file.
 pub(crate) fn token_in(bytes: &[u8]) -> Secret {
-    Secret::new(String::from_utf8_lossy(bytes).trim_start_matches('\u{feff}').trim())
+    Secret::new(String::from_utf8_lossy(ringlane_properties::without_mark(bytes)).trim())
 }
 
 async fn read(reactor: &Reactor, path: &std::path::Path) -> Result<Vec<u8>, ClientError> {

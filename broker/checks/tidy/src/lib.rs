@@ -26,6 +26,7 @@ mod sleeps;
 mod source;
 mod string_errors;
 mod tree;
+mod unused;
 mod width;
 
 /// Fails with every problem on a line of its own: one run shows all there is to mend.

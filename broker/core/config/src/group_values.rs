@@ -74,26 +74,10 @@ impl Value for OffsetReset {
 
 /// Parses `PnDTnHnMn.nS`. The result fits into an `i64` of milliseconds.
 fn iso_duration(text: &str) -> Option<Duration> {
-    let text = text.to_ascii_uppercase();
-    let text = text.strip_prefix('P').filter(|rest| !rest.is_empty() && !rest.ends_with('T'))?;
-    let (date, time) = text.split_once('T').unwrap_or((text, ""));
-    let days = seconds_in(date, &[('D', 86_400.0)])?;
-    let rest = seconds_in(time, &[('H', 3_600.0), ('M', 60.0), ('S', 1.0)])?;
-    let duration = Duration::try_from_secs_f64(days + rest).ok()?;
-    i64::try_from(duration.as_millis()).is_ok().then_some(duration)
-}
-
-fn seconds_in(mut text: &str, units: &[(char, f64)]) -> Option<f64> {
-    let mut total = 0.0;
-    for &(unit, seconds) in units {
-        let Some((number, rest)) = text.split_once(unit) else { continue };
-        if !number.chars().all(|c| c.is_ascii_digit() || (c == '.' && unit == 'S')) {
-            return None;
-        }
-        total += number.parse::<f64>().ok()? * seconds;
-        text = rest;
-    }
-    text.is_empty().then_some(total)
+    let span = jiff::fmt::temporal::SpanParser::new().parse_span(text).ok()?;
+    // Java takes neither weeks nor longer units.
+    let span = (span.get_weeks() == 0).then_some(span)?;
+    span.to_duration(jiff::SpanRelativeTo::days_are_24_hours()).ok()?.try_into().ok()
 }
 
 pub(super) fn one_of(allowed: &'static [&'static str]) -> impl Fn(&str) -> Result<(), String> {

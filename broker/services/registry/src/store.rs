@@ -7,7 +7,7 @@ use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
 use futures_util::future::select;
-use ringlane_reactor::{LocalFuture, Notify, Reactor, Semaphore};
+use ringlane_reactor::{Backoff, LocalFuture, Notify, Reactor, Semaphore};
 use ringlane_schemas::framing::SchemaId;
 use tracing::{debug, info};
 
@@ -236,7 +236,8 @@ impl Store {
     /// Decides on the latest state, and commits the records if that state still is the latest.
     /// Otherwise it decides again. Call [`Self::sync`] first.
     pub(crate) async fn write<T>(&self, decide: impl Fn(&State) -> Decision<T>) -> Result<T> {
-        let (mut obstacle, mut backoff) = ("other writes".to_owned(), Duration::ZERO);
+        let (mut obstacle, mut delay) = ("other writes".to_owned(), Duration::ZERO);
+let mut backoff = Backoff::new(Duration::from_millis(1), CONFLICT_BACKOFF_MAX);
         let attempts = async {
             let _turn = self.writer.acquire().await;
             loop {
@@ -254,8 +255,7 @@ impl Store {
                     None => return Ok(value),
                     Some(reason) => obstacle = reason,
                 }
-                self.reactor.sleep(backoff).await;
-                backoff = (backoff * 2).clamp(Duration::from_millis(1), CONFLICT_BACKOFF_MAX);
+self.reactor.sleep(std::mem::replace(&mut delay, backoff.next_delay())).await;
             }
         };
         let result = self.reactor.timeout(WRITE_TIMEOUT, attempts).await;

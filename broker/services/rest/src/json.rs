@@ -93,14 +93,9 @@ impl<T: TryFrom<i64>> Visitor<'_> for NumberVisitor<T> {
     }
 }
 
-/// Drops the byte order mark with which Windows saves files.
-pub(crate) fn without_mark(body: &[u8]) -> &[u8] {
-    body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body)
-}
-
 /// Parses an object. As in Confluent's proxy, an unknown field gets 422, and other faults 400.
 pub(crate) fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T> {
-    let body = without_mark(body).trim_ascii();
+    let body = ringlane_properties::without_mark(body).trim_ascii();
     match body.first() {
         None => return Err(Error::new(error::EMPTY_PAYLOAD, "Payload error. The body is empty.")),
         // Serde would take a list for the fields in their order.

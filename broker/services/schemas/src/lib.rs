@@ -12,7 +12,7 @@ pub mod columns;
 mod comparison;
 mod connect;
 mod datum;
-pub mod encoding;
+mod comments;
 mod error;
 pub mod framing;
 mod json;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ringlane_properties::{Properties, PropertyError};
-use ringlane_reactor::{Instant, Notify, Queue, Reactor, Task};
+use ringlane_reactor::{Backoff, Instant, Notify, Queue, Reactor, Task};
 use ringlane_sasl::jaas::Module;
 use ringlane_sasl::oauth::strimzi::Options;
 use ringlane_sasl::oauth::{KeySet, KeyUse};
@@ -180,19 +180,18 @@ impl Shared {
 
 async fn refresh(shared: Rc<Shared>, listener: String) {
     let (reactor, policy) = (&shared.reactor, shared.policy);
-    let mut backoff = policy.backoff;
+    let mut backoff = Backoff::new(policy.backoff, policy.backoff_max);
     loop {
         shared.is_wanted.set(false);
         let pause = match shared.fetch().await {
             Ok(()) => {
-                backoff = policy.backoff;
+                backoff.reset();
                 policy.refresh
             }
             Err(problem) => {
                 let setting = policy.setting;
                 warn!(listener, "cannot refresh the keys from {setting}, retrying: {problem}");
-                let next = (backoff * 2).min(policy.backoff_max);
-                std::mem::replace(&mut backoff, next)
+                backoff.next_delay()
             }
         };
         shared.fetched.notify_all();

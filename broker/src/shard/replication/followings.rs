@@ -7,7 +7,7 @@ use std::time::Duration;
 use ringlane_batch::{LeaderEpoch, Offset};
 use ringlane_controller::{BrokerId, CoreIndex};
 use ringlane_isr::Ack;
-use ringlane_reactor::Instant;
+use ringlane_reactor::{Backoff, Instant};
 use ringlane_sorted::{SortedMap, SortedSet};
 
 use super::Header;
@@ -235,7 +235,8 @@ impl Following {
     pub(crate) fn back_off_rejected(&self, header: Header, now: Instant) {
         let Some(Subscription { rejections, .. }) = self.current(header) else { return };
         self.change(header, |current| current.rejections = DOUBLINGS_MAX.min(rejections + 1));
-        self.end(header, State::Backoff(now + REJECTED_BACKOFF * (1 << rejections)));
+        let delay = Backoff::new(REJECTED_BACKOFF, Duration::MAX).delay_after(rejections.into());
+        self.end(header, State::Backoff(now + delay));
     }
 
     /// Ends a subscription after the leader was told that the log has failed.

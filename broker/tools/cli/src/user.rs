@@ -157,9 +157,9 @@ pub(crate) fn read_password(path: &Path) -> io::Result<String> {
     } else {
         io::stdin().take(PASSWORD_BYTES_MAX).read_to_end(&mut bytes)?;
     }
-    let text = str::from_utf8(&bytes).unwrap_or_default();
-    let line = text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']);
-    if line.is_empty() || line.contains(['\n', '\0']) || bytes.len() as u64 == PASSWORD_BYTES_MAX {
+    let text = ringlane_properties::decode_text(&bytes).unwrap_or_default();
+    let line = text.trim_end_matches(['\r', '\n']);
+    if line.is_empty() || line.contains('\n') || bytes.len() as u64 == PASSWORD_BYTES_MAX {
         return Err(io::Error::other("expected one line of UTF-8, shorter than 4 KiB"));
     }
     Ok(line.to_owned())

@@ -261,7 +261,7 @@ impl Common {
         if scheme == Scheme::Standard {
             return Ok(Secret(format!("whsec_{}", BASE64_STANDARD.encode(random))));
         }
-        Ok(Secret(random.map(|byte| format!("{byte:02x}")).concat()))
+        Ok(Secret(hex::encode(random)))
     }
 
     /// Prints only a secret that was generated, since the output of a script often goes to a log.

@@ -74,7 +74,7 @@ pub(crate) fn inline(bytes: &[u8]) -> Option<(Shape<'_>, &[u8])> {
 
 /// Returns `bytes` without a byte order mark, if they begin like a JSON object.
 pub(crate) fn json_object(bytes: &[u8]) -> Option<&[u8]> {
-    let json = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes).trim_ascii_start();
+    let json = ringlane_properties::without_mark(bytes).trim_ascii_start();
     json.starts_with(b"{").then_some(json)
 }
 

@@ -142,7 +142,7 @@ impl KeySet {
     /// # Errors
     /// As [`KeySet::parse`].
     pub fn parse_with(json: &[u8], key_use: KeyUse) -> Result<Self, SyntaxError> {
-        let json = json.strip_prefix("\u{feff}".as_bytes()).unwrap_or(json);
+        let json = ringlane_properties::without_mark(json);
         let json: Value = serde_json::from_slice(json)
             .map_err(|error| SyntaxError(format!("the JWKS is not JSON: {error}")))?;
         let keys = json["keys"].as_array();

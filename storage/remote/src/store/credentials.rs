@@ -330,7 +330,7 @@ fn section(text: &str, name: &str) -> Vec<(String, String)> {
 
 async fn read(reactor: &Reactor, path: &str) -> io::Result<String> {
     let bytes = reactor.disk().read(Path::new(path), FILE_BYTES_MAX).await?;
-    Ok(String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}').trim().to_owned())
+    Ok(ringlane_properties::decode_text(&bytes).map_err(io::Error::other)?.trim().to_owned())
 }
 
 fn no_credentials(source: &str, reason: impl std::fmt::Display) -> Error {

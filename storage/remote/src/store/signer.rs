@@ -53,7 +53,7 @@ impl Signer {
 }
 
 fn sign(request: &mut Request, by: &Credentials, [time, region, service]: [&str; 3]) -> Option<()> {
-    let body = hex(&Sha256::digest(request.body()));
+    let body = hex::encode(Sha256::digest(request.body()));
     let host = request.uri().authority()?.to_string();
     // In the order of their names.
     let mut headers = vec![("host", &*host), ("x-amz-content-sha256", &body), ("x-amz-date", time)];
@@ -64,8 +64,8 @@ fn sign(request: &mut Request, by: &Credentials, [time, region, service]: [&str;
 
     let scope = [&time[..8], region, service, "aws4_request"];
     let key = scope.iter().fold(format!("AWS4{}", by.secret).into_bytes(), |key, to| mac(&key, to));
-    let (scope, digest) = (scope.join("/"), hex(&Sha256::digest(canonical)));
-    let signature = hex(&mac(&key, &format!("AWS4-HMAC-SHA256\n{time}\n{scope}\n{digest}")));
+    let (scope, digest) = (scope.join("/"), hex::encode(Sha256::digest(canonical)));
+    let signature = hex::encode(mac(&key, &format!("AWS4-HMAC-SHA256\n{time}\n{scope}\n{digest}")));
     let authorization = format!(
         "AWS4-HMAC-SHA256 Credential={}/{scope}, SignedHeaders={names}, Signature={signature}",
         by.key_id
@@ -92,6 +92,3 @@ fn mac(key: &[u8], text: &str) -> Vec<u8> {
     mac.chain_update(text).finalize().into_bytes().to_vec()
 }
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}

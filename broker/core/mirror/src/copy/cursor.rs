@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use ringlane_batch::{BatchView, Offset};
 use ringlane_controller::Topic;
-use ringlane_reactor::Instant;
+use ringlane_reactor::{Backoff, Instant};
 use ringlane_wire::{ErrorCode, Uuid};
 use tracing::{debug, error, info, warn};
 
@@ -187,7 +187,7 @@ impl Cursor {
 
     fn back_off(&self) {
         let failures = self.failures.replace((self.failures.get() + 1).min(8));
-        self.retry_at.set(self.host.reactor().now() + (BACKOFF * (1 << failures)).min(BACKOFF_MAX));
+        self.retry_at.set(self.host.reactor().now() + Backoff::new(BACKOFF, BACKOFF_MAX).delay_after(failures));
         self.is_checked.set(false);
     }
 

@@ -118,7 +118,7 @@ impl Condition {
         if self.steps.is_empty() {
             return self.holds_for(&String::from_utf8_lossy(content));
         }
-        self.walk(content.strip_prefix("\u{feff}".as_bytes()).unwrap_or(content), false)
+        self.walk(ringlane_properties::without_mark(content), false)
     }
 
     /// Like [`Self::matches`], for the JSON of an Avro value.

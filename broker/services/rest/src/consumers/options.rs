@@ -28,7 +28,7 @@ pub(super) struct Options {
 impl Options {
     /// Libraries send other settings for other proxies, so unknown ones are no error.
     pub(super) fn parse(body: &[u8]) -> Result<Self> {
-        let is_empty = json::without_mark(body).trim_ascii().is_empty();
+        let is_empty = ringlane_properties::without_mark(body).trim_ascii().is_empty();
         let all: BTreeMap<String, Value> =
             if is_empty { BTreeMap::new() } else { json::parse(body)? };
         let text = |key: &str| match all.get(key)? {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::model::{Attributes, Enum, Field, Model, Node, NodeId, Record, Type, split_name};
 use super::sameness::is_same_definition;
-use crate::encoding::blank_comments;
+use crate::comments::blank_comments;
 use crate::error::{Result, invalid};
 use crate::json_text::{self, Members, Ordered};
 use crate::limits::{MAX_TOTAL_BYTES, check_name};

@@ -1,7 +1,6 @@
 //! Tests through the public API.
 
 mod avro;
-mod encoding;
 mod hostile;
 mod java;
 mod json;

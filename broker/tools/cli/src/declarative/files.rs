@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use ringlane_properties::Utf16;
+use ringlane_properties::decode_text;
 use ringlane_reactor::host_files;
 
 use super::kustomize;
@@ -40,8 +40,10 @@ fn add(path: &Path, depth: usize, input: &mut Input) -> Result<(), Failure> {
     let name = path.display().to_string();
     let failed = |error: io::Error| Failure::from(format!("cannot read {name}: {error}"));
     if !path.is_dir() {
-        let text = decode(&bytes_of(path).map_err(failed)?);
-        let text = text.ok_or_else(|| format!("{name} is not text: save it as UTF-8"))?;
+        let bytes = bytes_of(path).map_err(failed)?;
+        let text = decode_text(&bytes).map_err(|error| format!("{name}: {error}"))?;
+        // Files that were joined with `cat` have a mark each.
+        let text = text.replace('\u{feff}', "");
         input.files.push(File { path: path.to_owned(), documents: yaml::read(&name, &text)? });
         return Ok(());
     }
@@ -63,7 +65,8 @@ fn add(path: &Path, depth: usize, input: &mut Input) -> Result<(), Failure> {
 }
 
 fn looks_like_resources(path: &Path) -> bool {
-    let text = path.is_file().then(|| decode(&bytes_of(path).ok()?)).flatten().unwrap_or_default();
+    let bytes = path.is_file().then(|| bytes_of(path).ok()).flatten().unwrap_or_default();
+    let text = decode_text(&bytes).unwrap_or_default();
     text.contains("kafka.strimzi.io/")
         && (text.contains("KafkaTopic") || text.contains("KafkaUser"))
 }
@@ -72,13 +75,3 @@ fn bytes_of(path: &Path) -> io::Result<Vec<u8>> {
     crate::input::read_file_or_stdin(path, FILE_BYTES_MAX)
 }
 
-/// Takes UTF-8 and UTF-16, with or without a byte order mark.
-fn decode(bytes: &[u8]) -> Option<String> {
-    let utf16 = Utf16::marked(bytes).or_else(|| Some((Utf16::unmarked(bytes)?, bytes)));
-    let text = match utf16.map(|(order, rest)| order.decode(rest)) {
-        Some((text, rest)) => rest.is_empty().then_some(text)?,
-        None => String::from_utf8(bytes.to_vec()).ok()?,
-    };
-    // Files that were joined with `cat` have a mark each. The parser would end at a zero.
-    (!text.contains('\0')).then(|| text.replace('\u{feff}', ""))
-}

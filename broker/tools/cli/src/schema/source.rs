@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use ringlane_schemas::SchemaType;
-use ringlane_schemas::encoding::decode_file;
+use ringlane_properties::decode_text;
 use serde_json::{Value, json};
 
 use crate::failure::Failure;
@@ -61,7 +61,7 @@ impl Source {
         let bytes = crate::input::read_file_or_stdin(&self.file, FILE_BYTES_MAX);
         let unreadable = |why: String| format!("cannot read {}: {why}", self.file.display());
         let bytes = bytes.map_err(|error| unreadable(error.to_string()))?;
-        let text = decode_file(&bytes).map_err(|error| unreadable(error.to_string()))?;
+        let text = decode_text(&bytes).map_err(|error| unreadable(error.to_string()))?.into_owned();
         let references = &self.references;
         Ok(json!({ "schemaType": schema_type.as_str(), "schema": text, "references": references }))
     }

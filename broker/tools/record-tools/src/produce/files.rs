@@ -7,7 +7,7 @@ use ringlane_cli::failure::Failure;
 use ringlane_cli::input;
 use ringlane_cli::output::tell;
 use ringlane_reactor::Reactor;
-use ringlane_schemas::encoding::decode_file;
+use ringlane_properties::decode_text;
 
 use super::Sink;
 
@@ -33,7 +33,7 @@ pub(super) async fn produce(
         let mut content = disk.read(&path, FILE_BYTES_MAX).await.map_err(failed)?;
         input::check_file(&path, &content).map_err(failed)?;
         if sink.encoders.value.is_some() {
-            let text = decode_file(&content).map_err(|error| failed(io::Error::other(error)))?;
+            let text = decode_text(&content).map_err(|error| failed(io::Error::other(error)))?.into_owned();
             content = text.into_bytes();
         }
         let key = key(&path);

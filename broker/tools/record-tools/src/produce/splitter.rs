@@ -1,11 +1,10 @@
 //! Splits input into lines, and removes from text what the program that saved it has added. Pure.
 
-use ringlane_schemas::SchemaError;
-use ringlane_schemas::encoding::Transcoder;
+use encoding_rs::{Decoder, DecoderResult, UTF_16BE, UTF_16LE};
+use ringlane_properties::without_mark;
 
-const UTF_8_MARK: &[u8] = b"\xef\xbb\xbf";
-const LITTLE_ENDIAN_MARK: &[u8] = b"\xff\xfe";
-const BIG_ENDIAN_MARK: &[u8] = b"\xfe\xff";
+const DAMAGED: &str = "it is damaged UTF-16: save it as UTF-8";
+const UNMARKED: &str = "it looks like UTF-16 without a byte order mark: save it as UTF-8";
 
 /// The encoding is chosen at the first line feed, or after so many bytes.
 const SAMPLE_BYTES: usize = 64 << 10;
@@ -26,7 +25,7 @@ pub(super) enum Mode {
 enum Encoding {
     Undecided,
     Bytes,
-    Utf16(Transcoder),
+    Utf16(Decoder),
 }
 
 pub(super) struct Splitter<'a> {
@@ -67,11 +66,11 @@ impl<'a> Splitter<'a> {
     }
 
     /// Takes the next chunk, once all lines were taken. An empty one is the end of the input.
-    pub(super) fn push(&mut self, chunk: &[u8]) -> Result<(), SchemaError> {
+    pub(super) fn push(&mut self, chunk: &[u8]) -> Result<(), &'static str> {
         self.buffer.drain(..std::mem::take(&mut self.start));
         self.is_ended = chunk.is_empty();
         match &mut self.encoding {
-            Encoding::Utf16(transcoder) => self.buffer.extend(transcoder.convert(chunk)?),
+            Encoding::Utf16(decoder) => self.buffer.extend(decode(decoder, chunk, self.is_ended)?),
             Encoding::Bytes => self.buffer.extend_from_slice(chunk),
             Encoding::Undecided => {
                 self.buffer.extend_from_slice(chunk);
@@ -93,21 +92,24 @@ impl<'a> Splitter<'a> {
         Ok(())
     }
 
-    fn choose_encoding(&mut self) -> Result<(), SchemaError> {
+    fn choose_encoding(&mut self) -> Result<(), &'static str> {
         self.encoding = Encoding::Bytes;
-        let missing_mark = match self.buffer[..] {
-            [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, 0, 0xfe, 0xff, ..] => &[][..],
-            [1..=0x7f, 0, ..] => LITTLE_ENDIAN_MARK,
-            [0, 1..=0x7f, ..] => BIG_ENDIAN_MARK,
+        let (encoding, is_marked) = match self.buffer[..] {
+            [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] if self.mode == Mode::Text => {
+                return Err("it is UTF-32: save it as UTF-8");
+            }
+            [0xff, 0xfe, ..] => (UTF_16LE, true),
+            [0xfe, 0xff, ..] => (UTF_16BE, true),
+            [1..=0x7f, 0, ..] => (UTF_16LE, false),
+            [0, 1..=0x7f, ..] => (UTF_16BE, false),
             _ => return Ok(()),
         };
-        let mut transcoder = Transcoder::default();
-        let mut text = match transcoder.convert(&[missing_mark, &self.buffer].concat()) {
+        let mut decoder = encoding.new_decoder_with_bom_removal();
+        let mut text = match decode(&mut decoder, &self.buffer, false) {
             Ok(text) => text,
             Err(error) if self.mode == Mode::Text => return Err(error),
             Err(_) => return Ok(()),
         };
-        let is_marked = missing_mark.is_empty();
         if !((is_marked && self.mode == Mode::Text) || self.is_first_line(&text, is_marked)) {
             return Ok(());
         }
@@ -115,12 +117,15 @@ impl<'a> Splitter<'a> {
             self.keep("looks like UTF-16");
             return Ok(());
         }
+        if !is_marked {
+            return Err(UNMARKED);
+        }
         if self.is_ended {
-            text.extend(transcoder.convert(&[])?);
+            text.extend(decode(&mut decoder, &[], true)?);
         }
         self.mode = Mode::Text;
         self.buffer = text;
-        self.encoding = Encoding::Utf16(transcoder);
+        self.encoding = Encoding::Utf16(decoder);
         Ok(())
     }
 
@@ -187,7 +192,7 @@ impl<'a> Splitter<'a> {
     fn additions(&mut self, start: usize, len: usize) -> (usize, usize) {
         let line = &self.buffer[start..start + len];
         // Files that were concatenated each start with their own byte order mark.
-        let mark_len = if line.starts_with(UTF_8_MARK) { UTF_8_MARK.len() } else { 0 };
+        let mark_len = line.len() - without_mark(line).len();
         let returns_len = line.iter().rev().take_while(|byte| **byte == b'\r').count();
         let follows_crlf = std::mem::take(&mut self.follows_crlf);
         if mark_len + returns_len == 0 || self.mode == Mode::Binary {
@@ -221,6 +226,14 @@ impl<'a> Splitter<'a> {
     pub(super) fn pending_bytes(&self) -> usize {
         self.buffer.len() - self.start
     }
+}
+
+/// Converts the next chunk of a stream to UTF-8.
+fn decode(decoder: &mut Decoder, chunk: &[u8], is_last: bool) -> Result<Vec<u8>, &'static str> {
+    let room = decoder.max_utf8_buffer_length_without_replacement(chunk.len()).ok_or(DAMAGED)?;
+    let mut text = String::with_capacity(room);
+    let (result, _) = decoder.decode_to_string_without_replacement(chunk, &mut text, is_last);
+    if result == DecoderResult::InputEmpty { Ok(text.into_bytes()) } else { Err(DAMAGED) }
 }
 
 #[cfg(test)]
@@ -260,8 +273,6 @@ mod tests {
             }
         }
         inputs.push("a:ä\n\u{feff}b:上\r\n".into());
-        inputs.push(utf_16("a:ä\r\nb:上\r\n", u16::to_le_bytes));
-        inputs.push(utf_16("a:ä\r\nb:上\r\n", u16::to_be_bytes));
         for input in inputs {
             for mode in [Mode::Text, Mode::MostlyText] {
                 let expected = ("a:ä|b:上|".into(), false);
@@ -278,6 +289,14 @@ mod tests {
         }
         assert_eq!(split(Mode::MostlyText, ":", b"k:a\rb"), (b"k:a\rb|".into(), false));
         assert_eq!(split(Mode::Binary, ":", b"k:a\r\n"), (b"k:a\r|".into(), false));
+    }
+
+    #[test]
+    fn utf_16_without_its_mark_is_refused() {
+        for unit in [u16::to_le_bytes, u16::to_be_bytes] {
+            let pushed = Splitter::new(Mode::MostlyText, b":").push(&utf_16("a:b\r\n", unit));
+            assert_eq!(pushed, Err(UNMARKED));
+        }
     }
 
     #[test]

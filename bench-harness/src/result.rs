@@ -220,10 +220,7 @@ impl RunResult {
             |it: &serde_json::Value| it.as_str().map_or_else(|| it.to_string(), str::to_owned);
         let conditions = self.conditions.clone().map(|it| it.named()).into_iter().flatten();
         let conditions = Vec::from_iter(conditions.map(|(name, value)| (name.to_owned(), value)));
-        let is_own = |name: &str| {
-            name != "durability"
-                && conditions.iter().all(|it| it.0 != name)
-        };
+        let is_own = |name: &str| name != "durability" && conditions.iter().all(|it| it.0 != name);
         let settings = self.scenario.as_object().into_iter().flatten().filter(|it| is_own(it.0));
         let settings = settings.map(|(name, value)| (name.clone(), text(value)));
         settings.chain(conditions.iter().cloned()).collect()

@@ -45,5 +45,4 @@ mod tests {
             assert_eq!(Settings::read(&text), expected, "{file:x?}");
         }
     }
-
 }

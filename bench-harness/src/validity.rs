@@ -88,24 +88,33 @@ fn judge_records(scenario: &Scenario, measured: &Measured, judgement: &mut Judge
     let error = measured.first_error.as_deref().unwrap_or("no reason given");
     if counts.failed_transactions > 0 {
         let failed = thousands(counts.failed_transactions as f64);
-        judgement.reject(cause_of_error(measured, Cause::Other), format!("{failed} transactions were not committed ({error})"));
+        judgement.reject(
+            cause_of_error(measured, Cause::Other),
+            format!("{failed} transactions were not committed ({error})"),
+        );
     }
     let unacknowledged = counts.unacknowledged.all;
     if unacknowledged > 0 {
-        judgement.reject(cause_of_error(measured, Cause::Other), format!(
-            "{} of {} records were not acknowledged ({error})",
-            thousands(unacknowledged as f64),
-            thousands(counts.sent.all as f64),
-        ));
+        judgement.reject(
+            cause_of_error(measured, Cause::Other),
+            format!(
+                "{} of {} records were not acknowledged ({error})",
+                thousands(unacknowledged as f64),
+                thousands(counts.sent.all as f64),
+            ),
+        );
     }
     let expected = counts.acknowledged.measured * u64::from(scenario.streams_of_readers());
     let is_explained = measured.stopped.is_some() || !judgement.invalid.is_empty();
     if counts.consumed.measured != expected && !is_explained {
-        judgement.reject(Cause::Other, format!(
-            "{} records were acknowledged and {} consumed",
-            thousands(expected as f64),
-            thousands(counts.consumed.measured as f64),
-        ));
+        judgement.reject(
+            Cause::Other,
+            format!(
+                "{} records were acknowledged and {} consumed",
+                thousands(expected as f64),
+                thousands(counts.consumed.measured as f64),
+            ),
+        );
     }
 }
 
@@ -130,7 +139,8 @@ fn judge_past(scenario: &Scenario, measured: &Measured, judgement: &mut Judgemen
         }
     }
     if scenario.retention.0 > 0 && measured.deleted_records == Some(0) {
-        judgement.reject(Cause::Other, 
+        judgement.reject(
+            Cause::Other,
             "retention deleted nothing: set the target's log.retention.check.interval.ms below the \
              run's duration, or send more data than the partitions retain",
         );
@@ -154,19 +164,19 @@ fn judge_schedule(scenario: &Scenario, measured: &Measured, judgement: &mut Judg
     let reasons = [
         (
             falls_short,
- Cause::Other,
+            Cause::Other,
             "the target does not sustain the rate",
             "lower --rate, or use `sweep` to find the highest rate",
         ),
         (
             is_blocked,
- Cause::Other,
+            Cause::Other,
             "the target kept producers waiting for room in their buffers",
             "raise --buffer, or lower the rate",
         ),
         (
             counts.cut_short,
- Cause::GeneratorLimit,
+            Cause::GeneratorLimit,
             "the generator does not reach the rate",
             "give it more CPUs with --cpus",
         ),
@@ -199,11 +209,14 @@ fn judge_lag(measured: &Measured, judgement: &mut Judgement) {
             micros(LAG_MAX_US),
         ));
     } else if lag.p99_9 > LAG_MAX_US.max(LAG_SHARE_MAX * produce.p99_9) {
-        judgement.warn(Cause::GeneratorLimit, format!(
-            "above p99, the generator is part of what was measured: it sent records {} late at \
+        judgement.warn(
+            Cause::GeneratorLimit,
+            format!(
+                "above p99, the generator is part of what was measured: it sent records {} late at \
              p99.9",
-            micros(lag.p99_9),
-        ));
+                micros(lag.p99_9),
+            ),
+        );
     }
 }
 
@@ -253,7 +266,8 @@ fn judge_core(scenario: &Scenario, measured: &Measured, judgement: &mut Judgemen
     match scenario.is_open_loop() {
         true => judgement.reject(Cause::GeneratorSaturated, sentence),
         // The target may take more than it was given: the rate is a lower bound.
-        false => judgement.warn(Cause::GeneratorSaturated, format!("{sentence}; the target may be faster")),
+        false => judgement
+            .warn(Cause::GeneratorSaturated, format!("{sentence}; the target may be faster")),
     }
 }
 
@@ -282,7 +296,8 @@ fn judge_host(measured: &Measured, judgement: &mut Judgement) {
         }
     }
     if let Some(step) = clock_steps_ms(measured).max() {
-        judgement.reject(Cause::Host, format!("the wall clock was set by {step} ms during the run"));
+        judgement
+            .reject(Cause::Host, format!("the wall clock was set by {step} ms during the run"));
     }
 }
 

@@ -172,7 +172,8 @@ fn manager(reactor: &Reactor, trial: &Trial) -> LogManager {
     let mut config = LogManagerConfig::default();
     config.journal.file_bytes = (config.journal.file_bytes >> trial.shards.ilog2()).max(8 << 20);
     let config = LogManagerConfig { write_once: once, io, ..config };
-let manager = LogManager::new(reactor, &trial.directory, Arc::default(), config, Default::default());
+    let manager =
+        LogManager::new(reactor, &trial.directory, Arc::default(), config, Default::default());
     manager
 }
 

@@ -57,10 +57,10 @@ pub use log::{
 pub use log_directory::{
     CONTROLLER_DATA_MARKER, ClaimedDirectory, Found, LogDirectory, PartitionDirectory,
 };
-pub use manager::{LogManager, SharedResources};
 pub use manager::faults::LogFaults;
 pub use manager::file_clock::OpenLogs;
 pub use manager::reserve::{release_reserve_if_full, reserve_bytes};
+pub use manager::{LogManager, SharedResources};
 pub use producer_state::ProducerEntry;
 pub use producer_state::ages::ProducerAges;
 pub use producer_state::verification::{Verification, VerificationGuard};

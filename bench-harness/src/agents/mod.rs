@@ -31,7 +31,7 @@ use crate::result::RunResult;
 use crate::scenario::Scenario;
 use crate::settings::Settings;
 use crate::terminal::micros;
-use crate::validity::{Judgement, Cause, Problem};
+use crate::validity::{Cause, Judgement, Problem};
 
 use client::Link;
 use protocol::{Facts, VERSION};

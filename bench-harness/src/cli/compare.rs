@@ -18,7 +18,7 @@ use crate::compare::{
 };
 use crate::cores::{Cores, load_for};
 use crate::output;
-use crate::page::{page_png, page, picture_pngs, report_pictures};
+use crate::page::{page, page_png, picture_pngs, report_pictures};
 use crate::report::Colors;
 use crate::scenario::Scenario;
 use crate::settings::Settings;

@@ -94,8 +94,7 @@ fn measure_rates(
         if plan.is_production {
             let maximum_per_s = report.defaults.slower_maximum(Shape::Maximum);
             let share = Some(Share { first: STEADY_SHARE, maximum_per_s });
-            sentence =
-                sizing::fit(runner, (&mut step, share), series, &report.warm_ups)?;
+            sentence = sizing::fit(runner, (&mut step, share), series, &report.warm_ups)?;
             output::write(&plan.out, vec![plan.scenario_file(&step.scenario)])?;
         }
         if let Rate::PerSecond(rate) = step.scenario.rate {
@@ -281,8 +280,8 @@ fn add_limit(
     let prefix = format!("{target}: ");
     // The remedy after the semicolon is for a run at one rate.
     let cause = problem.and_then(|it| {
-Some(it.cause.with(it.sentence.trim_start_matches(&prefix).split(';').next()?))
-});
+        Some(it.cause.with(it.sentence.trim_start_matches(&prefix).split(';').next()?))
+    });
     let time_up = plan.within.filter(|_| is_time_up);
     let sentence = format!("{prefix}{}", ladder::sentence(&search, cause.as_ref(), time_up));
     plan.detail(&format!("{durability}: {sentence}"));
@@ -292,8 +291,8 @@ Some(it.cause.with(it.sentence.trim_start_matches(&prefix).split(';').next()?))
         None => ends.push(End { durability, sentence: sentence.clone() }),
     }
     if series.is_default {
-        let is_lower_bound = time_up.is_some()
-            || problem.is_none_or(|why| why.cause.limits_the_run());
+        let is_lower_bound =
+            time_up.is_some() || problem.is_none_or(|why| why.cause.limits_the_run());
         let sustained_per_s = search.highest();
         let failed = search.lowest_failed().filter(|_| !plan.is_strict);
         let noise = failed.and_then(|rate| report.defaults.noise_at(&target, rate));

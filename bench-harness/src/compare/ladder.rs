@@ -55,7 +55,11 @@ fn next_step(searches: &[Search]) -> Option<(f64, Vec<usize>)> {
 
 /// What the climb found. `problem` is why the lowest rate that did not hold did not; `time_up` is
 /// the time that was given, where it was up before the ladder's end.
-pub(super) fn sentence(search: &Search, problem: Option<&Problem>, time_up: Option<Span>) -> String {
+pub(super) fn sentence(
+    search: &Search,
+    problem: Option<&Problem>,
+    time_up: Option<Span>,
+) -> String {
     let is_generator = problem.is_some_and(|it| it.cause.is_generator());
     let problem = problem.map_or("the reason is unknown", |it| &it.sentence);
     let failed = search.lowest_failed();
@@ -168,7 +172,7 @@ mod tests {
         let minute = Some(Span(std::time::Duration::from_secs(60)));
         let (_, found) = climb(20_000.0);
         let slow = Cause::Other.with("kafka: the target does not sustain the rate");
-let slow = Some(&slow);
+        let slow = Some(&slow);
         assert_eq!(
             sentence(&found, slow, None),
             "17,000 records/s held; 23,000 did not: kafka: the target does not sustain the rate"

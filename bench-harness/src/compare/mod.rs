@@ -205,7 +205,6 @@ fn list(cpus: &[usize]) -> String {
     cpus.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
-
 /// Where a ladder of rates ended.
 #[derive(Clone, Debug, Serialize)]
 pub struct End {

@@ -9,8 +9,8 @@ use crate::result::{
     Drained, Records, RunResult, Second, Transactions, by_leader, by_partition, curve,
 };
 use crate::server::ServerUse;
-use crate::verify::Faults;
 use crate::validity::{Judgement, Problem};
+use crate::verify::Faults;
 
 /// A run with what was measured.
 pub(crate) type Run = (RunResult, Measured);

@@ -14,8 +14,8 @@ use crate::result::RunResult;
 use crate::scenario::{CONSUMERS_MAX, PRODUCERS_MAX, Scenario};
 use crate::terminal::{micros, thousands};
 use crate::units::{Rate, Size, Span};
-use crate::workload::{Compression, Keys};
 use crate::validity::Cause;
+use crate::workload::{Compression, Keys};
 
 /// The shapes that vary the steady load share its rate and these partitions, so that their tails
 /// compare.

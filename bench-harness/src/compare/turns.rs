@@ -25,8 +25,8 @@ use crate::result::RunResult;
 use crate::scenario::Scenario;
 use crate::terminal::thousands;
 use crate::units::Rate;
-use crate::workload::Durability;
 use crate::validity::{Cause, Problem};
+use crate::workload::Durability;
 
 /// A broker that acknowledges less than this share of a rate is overloaded, not unlucky.
 const OVERLOADED_SHARE: f64 = 0.8;
@@ -523,10 +523,10 @@ fn only_a_passing_disturbance_is_measured_away() {
     use crate::validity::tests::{result_of, sound};
 
     let with = |cause| {
-let mut result = result_of(&sound());
-result.judgement.reject(cause, "why");
-result
-};
+        let mut result = result_of(&sound());
+        result.judgement.reject(cause, "why");
+        result
+    };
     let late = with(Cause::GeneratorLate);
     assert!(is_worth_repeating(Purpose::Base, &late, false));
     assert!(!is_worth_repeating(Purpose::Base, &late, true));

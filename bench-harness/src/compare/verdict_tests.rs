@@ -3,16 +3,16 @@
 use super::obstacles::Circumstances;
 use super::worst_case::Trials;
 use super::{
-    Judged, Level, Placement, Report, Run, Shape, Shaped, WarmUp, pool, ratios,
-    shapes_table, summary,
+    Judged, Level, Placement, Report, Run, Shape, Shaped, WarmUp, pool, ratios, shapes_table,
+    summary,
 };
 use crate::brokers::HostLoad;
 use crate::generator::Drain;
 use crate::host::HostFacts;
 use crate::page::{page, report_pictures};
 use crate::result::{Drained, RunResult};
-use crate::validity::tests::{result_of, sound};
 use crate::validity::Cause;
+use crate::validity::tests::{result_of, sound};
 
 /// A trial in which every record takes `ms`.
 pub(super) fn run(name: &str, ms: u64) -> Run {
@@ -48,11 +48,12 @@ fn judged(b_ms: u64, is_warm: bool, change: fn(usize, &mut RunResult)) -> Judged
 
 pub(super) fn report(level: Judged) -> Report {
     let mut report = Report {
- brokers: 1,
+        brokers: 1,
         rounds: 4,
         placement: Placement::of(&[0, 1]),
         host: HostFacts::default(),
-..Report::default() };
+        ..Report::default()
+    };
     (report.levels, report.defaults.levels) = (vec![level.clone()], vec![level]);
     report.finish(None);
     report
@@ -118,7 +119,7 @@ fn a_cold_broker_prevents_a_conclusion() {
 fn an_invalid_trial_is_marked_and_a_pausing_host_is_reported_once() {
     let report = report(judged(3, true, |_, run| {
         run.valid = false;
-run.judgement.reject(Cause::GeneratorLate, "the generator was behind its schedule");
+        run.judgement.reject(Cause::GeneratorLate, "the generator was behind its schedule");
     }));
     assert_said_everywhere(&report, "1.00 ms (invalid)", "a had an invalid trial (disturbed)");
     assert!(!report.trusted);

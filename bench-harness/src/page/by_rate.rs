@@ -204,20 +204,23 @@ fn the_picture_states_its_conditions_and_marks_a_rate_that_was_not_held() {
             RunResult { target: target.into(), durability: "disk".into(), ..result_of(&measured) };
         (side.rates.asked_per_s, side.scenario["record-size"]) = (Some(rate), "1000B".into());
         side.end_to_end_latency_us = side.produce_latency_us;
-        side.judgement.invalid.extend((!is_held).then(|| crate::validity::Cause::Other.with("too slow")));
+        side.judgement
+            .invalid
+            .extend((!is_held).then(|| crate::validity::Cause::Other.with("too slow")));
         side
     };
     let level =
         |rate, holds| Level::of_two([side("a", 3, rate, true), side("<b>", 5, rate, holds)]);
     let mut report = Report {
- brokers: 1,
- trusted: true,
+        brokers: 1,
+        trusted: true,
         valid: true,
         rounds: 1,
         placement: Placement::of(&[0]),
         host: crate::host::HostFacts::default(),
         levels: vec![level(200e3, true).into(), level(800e3, false).into()],
- ..Report::default() };
+        ..Report::default()
+    };
     report.hardware.extend(["a", "<b>"].map(|name| (name.into(), "96 CPUs".into())));
     let svg = figure(&report, &report.levels);
     let count = |part: &str| svg.matches(part).count();

@@ -216,8 +216,7 @@ fn introduction(report: &Report) -> String {
     let Some(side) = report.levels.first().and_then(|level| level.sides.first()) else {
         return String::new();
     };
-    let rates =
-        || report.levels.iter().filter_map(|level| level.sides.first()?.rates.asked_per_s);
+    let rates = || report.levels.iter().filter_map(|level| level.sides.first()?.rates.asked_per_s);
     let most = rates().fold(0.0, f64::max);
     let load = match side.rates.asked_per_s {
         Some(rate) if most > rate => {

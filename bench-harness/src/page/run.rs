@@ -13,7 +13,9 @@ pub(crate) fn run_page(result: &RunResult, agents: &[AgentReport]) -> String {
     let results = std::slice::from_ref(result);
     let mut body = format!("<h1>{}</h1>\n", escape(&result.target));
     body.push_str(&introduction(result));
-    body.extend(result.conditions.clone().map(|it| format!("<p>{}.</p>\n", escape(&it.sentence()))));
+    body.extend(
+        result.conditions.clone().map(|it| format!("<p>{}.</p>\n", escape(&it.sentence()))),
+    );
     body.push_str(&problems(result));
     let mut rows = vec![
         ("produce", &result.produce_latency_us),
@@ -92,7 +94,8 @@ fn problems(result: &RunResult) -> String {
     if result.judgement.invalid.is_empty() {
         return String::new();
     }
-    let items = result.judgement.invalid.iter().map(|item| format!("<li>{}</li>", escape(&item.sentence)));
+    let items =
+        result.judgement.invalid.iter().map(|item| format!("<li>{}</li>", escape(&item.sentence)));
     format!(
         "<div class=\"invalid\"><strong>This result is invalid.</strong><ul>{}</ul></div>\n",
         items.collect::<String>()

@@ -60,8 +60,9 @@ impl RunResult {
 
     /// Records that a sync of this target reaches no drive.
     pub(crate) fn note_data_in_memory(&mut self) {
-        let sentence = "the broker's data is on a file system in memory, so a sync reaches no drive";
-self.judgement.warn(Cause::DataInMemory, sentence);
+        let sentence =
+            "the broker's data is on a file system in memory, so a sync reaches no drive";
+        self.judgement.warn(Cause::DataInMemory, sentence);
     }
 
     /// Only a durable topic of Ringlane commits by quorum.
@@ -69,7 +70,8 @@ self.judgement.warn(Cause::DataInMemory, sentence);
         let can_commit_by_quorum = self.driver.is_some() && self.durability == "disk";
         if self.scenario["commit"] == "quorum" && !can_commit_by_quorum {
             self.scenario["commit"] = "isr".into();
-            self.judgement.warn(Cause::Other, 
+            self.judgement.warn(
+                Cause::Other,
                 "--commit quorum applies only to durable topics of Ringlane, so this run waited \
                  for all replicas in sync",
             );
@@ -85,10 +87,13 @@ self.judgement.warn(Cause::DataInMemory, sentence);
         for second in &mut self.intervals {
             (second.server_cpu_cores, second.server_rss_mib) = (None, None);
         }
-        self.judgement.warn(Cause::Other, format!(
-            "there are no CPU, memory or disk figures, because only {processes} of {brokers} \
+        self.judgement.warn(
+            Cause::Other,
+            format!(
+                "there are no CPU, memory or disk figures, because only {processes} of {brokers} \
              brokers were found on this host: list all brokers in --target, or use --broker-agents"
-        ));
+            ),
+        );
     }
 
     /// Whether the run was stopped before it had read all. `records.lost` then counts those.

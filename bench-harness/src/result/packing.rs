@@ -48,7 +48,9 @@ fn they_stand_beside_the_scenario_in_the_file_and_older_files_lack_them() {
     assert!(json["conditions"]["brokers"] == 3 && json["scenario"].get("conditions").is_none());
     assert!(json["requests"]["per_s"] == 2.0 && json["requests"]["records_per_batch"] == 15.0);
     assert_eq!(RunResult::deserialize(&json).ok(), Some(result));
-    json.as_object_mut().expect("an object").retain(|key, _| !["conditions", "requests"].contains(&key.as_str()));
+    json.as_object_mut()
+        .expect("an object")
+        .retain(|key, _| !["conditions", "requests"].contains(&key.as_str()));
     let older = RunResult::deserialize(&json).expect("a result");
     assert_eq!((older.conditions.clone(), older.packing), (None, None));
 }

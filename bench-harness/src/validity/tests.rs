@@ -184,7 +184,11 @@ fn a_disturbed_host_is_not_a_brokers_limit() {
     measured.snapshots[1].host = Some(HostCpu { total: 3_600, idle: 1_000, steal: 300 });
     assert_eq!(result_of(&measured).mark(), " (disturbed)");
     measured.counts.blocked = Duration::from_secs(4);
-    assert!(result_of(&measured).shortfall().is_some_and(|why| why.sentence.contains("waiting for room")));
+    assert!(
+        result_of(&measured)
+            .shortfall()
+            .is_some_and(|why| why.sentence.contains("waiting for room"))
+    );
 }
 
 #[test]
@@ -196,7 +200,10 @@ fn a_tail_that_is_the_machines_is_told_everywhere() {
     let result = result_of(&measured);
     let sentence = "latencies at p99 and above are due to the machine's pauses, not to the target: \
                     it paused for";
-    assert!(result.judgement.warnings.iter().any(|warning| warning.sentence.starts_with(sentence)), "{result:?}");
+    assert!(
+        result.judgement.warnings.iter().any(|warning| warning.sentence.starts_with(sentence)),
+        "{result:?}"
+    );
     let table = report(&result, &measured.total.produce, Colors(false));
     let row = table.lines().find(|line| line.starts_with("  machine")).expect("a row");
     assert!(row.contains("55.0 ms") && table.contains(&format!("note: {sentence}")), "{table}");

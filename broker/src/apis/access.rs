@@ -135,10 +135,12 @@ struct Detaching<T: 'static>(Option<Task<T>>);
 
 impl<T> Detaching<T> {
     fn spawn(reactor: &Reactor, work: impl Future<Output = T> + 'static) -> Self {
-        Self(Some(reactor.spawn(
-            Queue::current().inherited(),
-            Meter::follow(Meter::current(), Box::pin(work)),
-        )))
+        Self(Some(
+            reactor.spawn(
+                Queue::current().inherited(),
+                Meter::follow(Meter::current(), Box::pin(work)),
+            ),
+        ))
     }
 }
 

@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 use std::pin::pin;
 use std::time::Duration;
 
-use ringlane_reactor::{Queue};
+use ringlane_reactor::Queue;
 use ringlane_wire::ApiKey;
 
 use super::{Connection, node_addresses, order};

@@ -6,7 +6,9 @@ use std::rc::Rc;
 use ringlane_reactor::Queue;
 use ringlane_sorted::SortedMap;
 use ringlane_storage::journal::JournalConfig;
-use ringlane_storage::{IoConfig, LogManager, LogManagerConfig, OpenLogs, SharedResources, WriteOnceConfig};
+use ringlane_storage::{
+    IoConfig, LogManager, LogManagerConfig, OpenLogs, SharedResources, WriteOnceConfig,
+};
 
 use super::journal_size;
 use super::offline::watch;

@@ -24,7 +24,13 @@ pub(crate) fn run<F: Future<Output = ()> + 'static>(story: impl FnOnce(Reactor) 
 /// A durable partition, and the end of a record that is in its log and not yet on disk.
 pub(crate) async fn with_a_record_in_flight(reactor: &Reactor) -> (Rc<Partition>, Offset) {
     let (recovered, config) = (Recovered::default(), LogManagerConfig::default());
-    let logs = LogManager::new(reactor, Path::new("/data"), Arc::new(recovered), config, Default::default());
+    let logs = LogManager::new(
+        reactor,
+        Path::new("/data"),
+        Arc::new(recovered),
+        config,
+        Default::default(),
+    );
     let key = (TopicId([9; 16]), PartitionIndex(0));
     let created = Log::create(&logs, Path::new("/data/orders-0"), key, LogConfig::default()).await;
     logs.checkpoint_recovered_logs().await.expect("a good disk");

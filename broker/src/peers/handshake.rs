@@ -175,6 +175,9 @@ fn rejected(reason: String) -> io::Error {
 }
 
 fn malformed() -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, "the peer sent no valid inter-broker handshake: it is no broker, or its release is older \
-         than 0.8.0")
+    io::Error::new(
+        io::ErrorKind::InvalidData,
+        "the peer sent no valid inter-broker handshake: it is no broker, or its release is older \
+         than 0.8.0",
+    )
 }

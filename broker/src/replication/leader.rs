@@ -70,8 +70,8 @@ async fn serve_here(shard: &Rc<Shard>, link: &Link) {
 
 async fn receive(feed: &Rc<Feed>, link: &Link, flow: &Flow<'_>) {
     while let Ok(mut frame) = link.next().await {
-            let Some(received) = take_receipt(&mut frame) else { return };
-            flow.acknowledge(received);
+        let Some(received) = take_receipt(&mut frame) else { return };
+        flow.acknowledge(received);
         let Some(messages) = FollowerMessage::decode_all(frame) else { return };
         messages.iter().for_each(|(header, message)| feed.handle(*header, message));
         feed.shard.reactor.yield_if_due().await;

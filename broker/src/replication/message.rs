@@ -471,8 +471,13 @@ mod tests {
         let log = LogSummary::new(Offset(2), Some(Offset(9)), Offset(40), epochs);
         let (source_epoch, last_batch_epoch) = (LeaderEpoch(5), LeaderEpoch(3));
         let [source_end, required_end, cleaned_end] = [90, 60, 50].map(Offset);
-        let copy =
-            IncompleteCopy { source_epoch, last_batch_epoch, source_end, required_end, cleaned_end };
+        let copy = IncompleteCopy {
+            source_epoch,
+            last_batch_epoch,
+            source_end,
+            required_end,
+            cleaned_end,
+        };
         let copying = LogSummary { copy: Some(copy), ..LogSummary::EMPTY };
         let all = vec![
             (header(1), FollowerMessage::Subscribe(log)),

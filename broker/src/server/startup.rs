@@ -17,9 +17,7 @@ use ringlane_reactor::{Either, Reactor, race};
 use ringlane_storage::{LogDirectory, release_reserve_if_full};
 use tracing::warn;
 
-use super::listeners::{
-    ListenerAddresses, begin_serving, open_for_voters,
-};
+use super::listeners::{ListenerAddresses, begin_serving, open_for_voters};
 use super::tasks::{self, Stage};
 use crate::cluster::liveness::{self, waiting};
 use crate::cluster::{clock_steps, credentials, features};

@@ -14,9 +14,7 @@ use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
-use ringlane_reactor::{
-    Mailbox, Mesh, Meter, Notify, Queue, Sender, ShardId, Task, race,
-};
+use ringlane_reactor::{Mailbox, Mesh, Meter, Notify, Queue, Sender, ShardId, Task, race};
 
 use super::Shard;
 use super::replies::{Finished, Replies, Reply, Ticket};

@@ -50,7 +50,7 @@ async fn collect(shard: &Rc<Shard>, schedule: &mut Schedule, first: Duration) ->
         let deletion = serde_json::from_slice::<(String, i64)>(&record.bytes);
         let (Ok(id), Ok((name, at_ms))) = (key.try_into().map(TopicId), deletion) else { continue };
         let new = (shard.reactor.now(), Backoff::new(first, Duration::MAX));
-let (due, mut backoff) = schedule.get(&id).copied().unwrap_or(new);
+        let (due, mut backoff) = schedule.get(&id).copied().unwrap_or(new);
         if shard.reactor.now() < due {
             continue;
         }

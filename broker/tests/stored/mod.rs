@@ -3,9 +3,10 @@
 //! Beside each lies what that version itself found there: `topic partition offset key value timestamp headers` of every
 //! record, and the committed offsets of its group.
 //!
-//! The archive is never written anew: a change that cannot read it breaks every directory in use.
+//! No archive is ever written again: a change that cannot read one breaks every directory in use.
 
 mod cluster;
+mod features;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -15,18 +16,26 @@ use std::process::Command;
 use crate::support::broker::{Broker, Directory, set};
 use crate::support::command::{json, run, run_with};
 
-const ARCHIVE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored/d44df7c.tar.gz");
+const ARCHIVES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored");
+/// The commits of the releases after the first, which have archives of their own.
+const RELEASES: [&str; 8] =
+    ["af9a175", "7d27956", "c4b946f", "3bb6b4f", "9ec7010", "2ae81bf", "792c2c9", "ce49e2b"];
 const TOPICS: [&str; 4] = ["codecs", "segments", "compacted", "page-cache"];
 
 /// By topic, partition and offset; of the compacted topic by key, which has the newest record only.
 type Records = BTreeMap<(String, String), String>;
 
+fn extract(archive: &str) -> Directory {
+    let (directory, archive) = (Directory::new(), Path::new(ARCHIVES).join(archive));
+    let status =
+        Command::new("tar").arg("-xf").arg(archive).current_dir(directory.path("")).status();
+    assert!(status.expect("tar runs").success());
+    directory
+}
+
 /// Unpacks the directory `name` for a broker. Returns what must be found there: records, and lines about the group.
 fn unpack(name: &str) -> (Directory, Records, Vec<String>) {
-    let directory = Directory::new();
-    let target = directory.path("");
-    let unpacked = Command::new("tar").arg("-xzf").arg(ARCHIVE).arg("-C").arg(&target).status();
-    assert!(unpacked.expect("tar runs").success());
+    let directory = extract("d44df7c.tar.gz");
     fs::rename(directory.path(name), directory.path("data")).expect("it was unpacked");
     let expected = fs::read_to_string(directory.path(&format!("{name}.txt"))).expect("text");
     let (group, lines): (Vec<&str>, Vec<&str>) =

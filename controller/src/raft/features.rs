@@ -130,4 +130,3 @@ pub(super) fn lacks_level(node: &Node, joiner: &Joiner) -> String {
         joiner.member.node
     )
 }
-

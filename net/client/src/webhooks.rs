@@ -27,8 +27,7 @@ pub enum Scheme {
     Standard,
 }
 
-impl Scheme {
-}
+impl Scheme {}
 
 /// The secret of an endpoint. The caller chooses it, so that a call can be retried.
 #[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

@@ -20,5 +20,5 @@ pub use property::{Property, PropertyError};
 pub use providers::Providers;
 pub use secret::{HIDDEN, Secret, is_secret, is_sensitive};
 pub use spelling::{did_you_mean, nearest_name};
-pub use units::{AmountError, Unit, in_unit_of_setting, months_warning};
 pub use text::{NotText, decode_text, without_mark};
+pub use units::{AmountError, Unit, in_unit_of_setting, months_warning};

@@ -13,8 +13,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ringlane_reactor::{
-    AddressReservation, Driver, Mesh, Meter, OpenOptions, Part, Queue, Reactor,
-    STALL_MIN, ShardConfig, ShardId, Stream, allowed_cpus, reserve_address, run_shards,
+    AddressReservation, Driver, Mesh, Meter, OpenOptions, Part, Queue, Reactor, STALL_MIN,
+    ShardConfig, ShardId, Stream, allowed_cpus, reserve_address, run_shards,
     run_shards_with_workers,
 };
 
@@ -543,8 +543,7 @@ fn queues_share_the_time_and_none_starves_the_ring(driver: Driver) {
 
 fn a_crowd_delays_only_its_own_priority(driver: Driver) {
     const CROWD: u64 = 2000;
-    for (crowded, other) in [(Queue::Client, Queue::Controller), (Queue::Bulk, Queue::Client)]
-    {
+    for (crowded, other) in [(Queue::Client, Queue::Controller), (Queue::Bulk, Queue::Client)] {
         run(&shards(driver, 1), move |reactor| async move {
             let steps = Rc::new(Cell::new(0u64));
             let busy = |_| {

@@ -16,9 +16,9 @@ use ringlane_batch::{
 use ringlane_reactor::sim::{HostId, Options, Simulation};
 use ringlane_reactor::{OpenOptions, Reactor};
 use ringlane_storage::journal::JournalConfig;
-use ringlane_storage::{IoConfig, SharedResources, 
-    Appended, Log, LogConfig, LogKey, LogManager, LogManagerConfig, Origin, PartitionDirectory,
-    Recovered, WriteBufferConfig, replay, replay_salvaged,
+use ringlane_storage::{
+    Appended, IoConfig, Log, LogConfig, LogKey, LogManager, LogManagerConfig, Origin,
+    PartitionDirectory, Recovered, SharedResources, WriteBufferConfig, replay, replay_salvaged,
 };
 
 pub(crate) const TOPIC: TopicId = TopicId([9; 16]);

@@ -94,8 +94,9 @@ impl Process {
         };
         let manager = |reactor| {
             let (recovered, config) = (recovered.clone(), config.clone());
-            let config = LogManagerConfig { write_once: start.load.config, io: start.load.io, ..config };
-let manager = LogManager::new(reactor, data(), recovered, config, Default::default());
+            let config =
+                LogManagerConfig { write_once: start.load.config, io: start.load.io, ..config };
+            let manager = LogManager::new(reactor, data(), recovered, config, Default::default());
             manager
         };
         let managers: Vec<LogManager> = reactors.iter().map(manager).collect();

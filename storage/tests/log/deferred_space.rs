@@ -23,8 +23,9 @@ fn a_full_disk_refuses_the_first_log_until_the_journal_has_its_space() {
             let data = Path::new("/data");
             reactor.disk().create_dir_all(data).await.unwrap();
             reactor.disk().sync_dir(Path::new("/")).await.unwrap();
-config.io = io;
-            let manager = LogManager::new(&reactor, data, Arc::default(), config, Default::default());
+            config.io = io;
+            let manager =
+                LogManager::new(&reactor, data, Arc::default(), config, Default::default());
             begin(&manager).await;
             manager
         });

@@ -19,8 +19,9 @@ async fn create(reactor: &Reactor, file_bytes: u64, erases: bool) -> (LogManager
     io.erase_interval = erases.then_some(INTERVAL);
     reactor.disk().create_dir_all(Path::new("/data")).await.unwrap();
     reactor.disk().sync_dir(Path::new("/")).await.unwrap();
-config.io = io;
-    let manager = LogManager::new(reactor, Path::new("/data"), Arc::default(), config, Default::default());
+    config.io = io;
+    let manager =
+        LogManager::new(reactor, Path::new("/data"), Arc::default(), config, Default::default());
     let log = Log::create(&manager, &dir(), KEY, LogConfig::default()).await.unwrap();
     begin(&manager).await;
     (manager, log)

@@ -79,14 +79,13 @@ pub(crate) async fn create(
     count: i32,
     follows_device: bool,
 ) -> (LogManager, Vec<Log>) {
-    let (mut once, mut io, data) =
-        (WriteOnceConfig::default(), IoConfig::MINIMAL, Path::new("/"));
+    let (mut once, mut io, data) = (WriteOnceConfig::default(), IoConfig::MINIMAL, Path::new("/"));
     (once.follows_device, once.writer) = (follows_device, SegmentWriter::Adaptive);
     (io.avoids_blocking, io.paces_commits, io.keeps_journal_sparse) = (true, true, true);
     let mut config = LogManagerConfig::default();
     config.journal.file_bytes = 4 << 20;
     let config = LogManagerConfig { write_once: once, io, ..config };
-let manager = LogManager::new(&reactor, data, Arc::default(), config, Default::default());
+    let manager = LogManager::new(&reactor, data, Arc::default(), config, Default::default());
     let mut logs = Vec::new();
     for index in 0..count {
         let (dir, key) = (data.join(format!("orders-{index}")), (KEY.0, PartitionIndex(index)));

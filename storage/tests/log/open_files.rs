@@ -8,7 +8,9 @@ use crate::common::*;
 use ringlane_batch::PartitionIndex;
 use ringlane_reactor::Queue;
 use ringlane_reactor::sim::Options;
-use ringlane_storage::{SharedResources, Log, LogConfig, LogManager, LogManagerConfig, OpenLogs, Recovered};
+use ringlane_storage::{
+    Log, LogConfig, LogManager, LogManagerConfig, OpenLogs, Recovered, SharedResources,
+};
 
 /// The next append to another log closes the files of every log but one. This includes logs whose
 /// append waits for the journal.
@@ -21,7 +23,8 @@ fn an_append_that_waits_finds_its_files_closed_and_opens_them_again() {
         disk.create_dir_all(data).await.expect("a good disk");
         let recovered = Recovered::read(&disk, data).await.expect("a new directory");
         let config = LogManagerConfig { open_logs_max: 1, ..manager_config() };
-        let manager = LogManager::new(&reactor, data, Arc::new(recovered), config, Default::default());
+        let manager =
+            LogManager::new(&reactor, data, Arc::new(recovered), config, Default::default());
         let mut logs = Vec::new();
         let mut appends = Vec::new();
         for n in 0..LOGS {
@@ -49,12 +52,13 @@ fn an_append_that_waits_finds_its_files_closed_and_opens_them_again() {
 fn a_directory_uses_the_open_files_that_the_others_leave_and_gives_them_back() {
     run(|reactor| async move {
         let shared = SharedResources { open_logs: Some(OpenLogs::new(4)), ..Default::default() };
- let mut managers = Vec::new();
+        let mut managers = Vec::new();
         for data in ["/busy", "/quiet"].map(Path::new) {
             reactor.disk().create_dir_all(data).await.expect("a good disk");
             let recovered = Recovered::read(&reactor.disk(), data).await.expect("a new directory");
             let config = LogManagerConfig { open_logs_max: 2, ..manager_config() };
-            let manager = LogManager::new(&reactor, data, Arc::new(recovered), config, shared.clone());
+            let manager =
+                LogManager::new(&reactor, data, Arc::new(recovered), config, shared.clone());
             begin(&manager).await;
             managers.push(manager);
         }

@@ -13,7 +13,9 @@ use ringlane_batch::{
 use ringlane_reactor::{
     File, LocalFuture, OpenOptions, Reactor, ShardConfig, reserve_address, run_shards,
 };
-use ringlane_storage::{SharedResources, Log, LogConfig, LogDirectory, LogManager, Origin, SpanPiece};
+use ringlane_storage::{
+    Log, LogConfig, LogDirectory, LogManager, Origin, SharedResources, SpanPiece,
+};
 
 const NAME: &str = "orders-0";
 const BATCHES: i32 = 100;
@@ -141,7 +143,8 @@ impl History {
         let data = std::env::temp_dir().join(format!("ringlane-{name}-{}", std::process::id()));
         let run = move |reactor: Reactor, data: PathBuf| async move {
             let shared = SharedResources { cold_page_bytes: cold_bytes, ..Default::default() };
-            let manager = configured_manager_in(&reactor, &data, &[], manager_config(), shared).await;
+            let manager =
+                configured_manager_in(&reactor, &data, &[], manager_config(), shared).await;
             let dir = data.join(NAME);
             let config = LogConfig { durable: false, ..LogConfig::default() };
             let log = Log::create(&manager, &dir, KEY, config).await.expect("a new log");

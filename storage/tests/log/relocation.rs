@@ -43,7 +43,8 @@ pub(crate) async fn other_manager(reactor: &Reactor) -> LogManager {
     let (disk, path) = (reactor.disk(), Path::new("/other"));
     disk.create_dir_all(path).await.unwrap();
     let recovered = Recovered::read(&disk, path).await.unwrap();
-    let manager = LogManager::new(reactor, path, recovered.into(), manager_config(), Default::default());
+    let manager =
+        LogManager::new(reactor, path, recovered.into(), manager_config(), Default::default());
     begin(&manager).await;
     manager
 }

@@ -72,7 +72,9 @@ impl Process {
         }
         replay_salvaged(&disk, &mut recovered, &partitions).await.expect("whole files");
         let recovered = Arc::new(recovered);
-        let manager = |reactor| LogManager::new(reactor, data, recovered.clone(), manager_config(), Default::default());
+        let manager = |reactor| {
+            LogManager::new(reactor, data, recovered.clone(), manager_config(), Default::default())
+        };
         let managers = reactors.iter().map(manager).collect();
         let (reactor, _directory) = (reactors[0].clone(), directory);
         let config = Rc::new(small());

@@ -47,7 +47,8 @@ async fn start(reactor: &Reactor, is_clean: bool) -> Broker {
     }
     replay_salvaged(&disk, &mut recovered, &partitions).await.expect("whole files");
     let recovered = Arc::new(recovered);
-    let manager = LogManager::new(reactor, data, recovered.clone(), manager_config(), Default::default());
+    let manager =
+        LogManager::new(reactor, data, recovered.clone(), manager_config(), Default::default());
     let open = async |n| Log::open(&manager, &directory(n), key(n), small()).await;
     let (first, second) = (open(0).await, open(1).await);
     manager.checkpoint_recovered_logs().await.expect("a good disk");

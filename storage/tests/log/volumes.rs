@@ -65,7 +65,7 @@ fn a_shared_sync_proves_nothing_of_a_log_on_another_volume() {
         config.checkpoint_interval_bytes = u64::MAX;
         config.journal.file_bytes = 1 << 20;
         let config = LogManagerConfig { write_once: once, io: IoConfig::MINIMAL, ..config };
-let manager = LogManager::new(&reactor, data, recovered, config, Default::default());
+        let manager = LogManager::new(&reactor, data, recovered, config, Default::default());
         begin(&manager).await;
         let new = (0..LOGS).map(|number| NewLog {
             directory: directory(number),

@@ -41,7 +41,8 @@ async fn create(reactor: &Reactor, writer: SegmentWriter) -> (LogManager, Log) {
     config.journal.file_bytes = 256 << 10;
     reactor.disk().create_dir_all(Path::new(DATA)).await.unwrap();
     let config = LogManagerConfig { write_once: once, io: IoConfig::MINIMAL, ..config };
-let manager = LogManager::new(reactor, Path::new(DATA), Arc::default(), config, Default::default());
+    let manager =
+        LogManager::new(reactor, Path::new(DATA), Arc::default(), config, Default::default());
     let log = Log::create(&manager, &dir(), KEY, LogConfig::default()).await.unwrap();
     begin(&manager).await;
     append_large(&log).await;
@@ -170,7 +171,7 @@ fn logs_that_are_synced_together_keep_their_remainders_out_of_the_page_cache() {
         config.journal.file_bytes = 1 << 20;
         reactor.disk().create_dir_all(data).await.unwrap();
         let config = LogManagerConfig { write_once: once, io: IoConfig::MINIMAL, ..config };
-let manager = LogManager::new(&reactor, data, Arc::default(), config, Default::default());
+        let manager = LogManager::new(&reactor, data, Arc::default(), config, Default::default());
         let mut logs = Vec::new();
         for index in 0..6 {
             let (dir, key) = (data.join(format!("orders-{index}")), (KEY.0, PartitionIndex(index)));
@@ -215,7 +216,7 @@ fn a_busy_log_is_acknowledged_by_the_journal_and_reaches_its_segment_by_direct_w
         let (mut config, mut once) = (LogManagerConfig::default(), WriteOnceConfig::default());
         (config.journal.file_bytes, once.writer) = (4 << 20, SegmentWriter::Adaptive);
         let config = LogManagerConfig { write_once: once, io: IoConfig::MINIMAL, ..config };
-let manager = LogManager::new(&reactor, data, Arc::default(), config, Default::default());
+        let manager = LogManager::new(&reactor, data, Arc::default(), config, Default::default());
         let log = Log::create(&manager, &dir(), KEY, LogConfig::default()).await.unwrap();
         begin(&manager).await;
         for _ in 0..60 {
@@ -243,7 +244,8 @@ fn a_burst_after_a_pause_stays_cached_whenever_it_begins() {
             let (mut config, mut once) = (LogManagerConfig::default(), WriteOnceConfig::default());
             (config.journal.file_bytes, once.writer) = (4 << 20, SegmentWriter::Adaptive);
             let config = LogManagerConfig { write_once: once, io: IoConfig::MINIMAL, ..config };
-let manager = LogManager::new(&reactor, data, Arc::default(), config, Default::default());
+            let manager =
+                LogManager::new(&reactor, data, Arc::default(), config, Default::default());
             let log = Log::create(&manager, &dir(), KEY, LogConfig::default()).await.unwrap();
             begin(&manager).await;
             let is_last_cached = || {
@@ -282,7 +284,8 @@ fn the_remainder_of_a_log_that_falls_idle_reaches_its_segment() {
 fn a_deferred_journal_is_created_for_the_first_log_and_protects_it() {
     let (mut simulation, host) = world(Options::seed(1));
     simulation.block_on(host, |reactor| async move {
-        let manager = manager_with(&reactor, IoConfig { defers_journal: true, ..IoConfig::MINIMAL }).await;
+        let manager =
+            manager_with(&reactor, IoConfig { defers_journal: true, ..IoConfig::MINIMAL }).await;
         reactor.disk().sync_dir(Path::new("/")).await.unwrap();
         begin(&manager).await;
         let first_file = Path::new("/data/journal/shard-0-0.journal");
@@ -313,7 +316,7 @@ fn a_journal_and_the_reserve_take_their_space_for_the_first_log() {
         reactor.disk().create_dir_all(data).await.unwrap();
         reactor.disk().sync_dir(Path::new("/")).await.unwrap();
         let config = LogManagerConfig { write_once: once, io, ..config };
-let manager = LogManager::new(&reactor, data, Arc::default(), config, Default::default());
+        let manager = LogManager::new(&reactor, data, Arc::default(), config, Default::default());
         begin(&manager).await;
         reactor.sleep(Duration::from_secs(600)).await;
         let used = || 100 * MIB - reactor.disk().space(data).unwrap().free_bytes;
@@ -334,7 +337,9 @@ fn a_log_that_is_being_created_while_its_journal_is_deferred_takes_appends() {
     for seed in 0..20 {
         let (mut simulation, host) = world(Options::seed(seed));
         simulation.block_on(host, |reactor| async move {
-            let manager = manager_with(&reactor, IoConfig { defers_journal: true, ..IoConfig::MINIMAL }).await;
+            let manager =
+                manager_with(&reactor, IoConfig { defers_journal: true, ..IoConfig::MINIMAL })
+                    .await;
             manager.checkpoint_recovered_logs().await.unwrap();
             let starting = manager.clone();
             let startup = async move { starting.open_journal().await.unwrap() };
@@ -358,7 +363,7 @@ fn a_deferred_journal_that_a_log_needs_is_opened_when_the_disk_has_space_again()
         reactor.disk().create_dir_all(Path::new(DATA)).await.unwrap();
         let (data, once) = (Path::new(DATA), WriteOnceConfig::default());
         let config = LogManagerConfig { write_once: once, io, ..config };
-let manager = LogManager::new(&reactor, data, Arc::default(), config, Default::default());
+        let manager = LogManager::new(&reactor, data, Arc::default(), config, Default::default());
         manager.checkpoint_recovered_logs().await.unwrap();
         let starting = manager.clone();
         let startup = reactor.spawn(Queue::Client, async move { starting.open_journal().await });
@@ -640,7 +645,8 @@ fn medium_batches_bypass_the_journal_only_while_commits_queue() {
         config.journal.file_bytes = 1 << 20;
         reactor.disk().create_dir_all(Path::new(DATA)).await.unwrap();
         let config = LogManagerConfig { write_once: once, io: IoConfig::MINIMAL, ..config };
-let manager = LogManager::new(&reactor, Path::new(DATA), Arc::default(), config, Default::default());
+        let manager =
+            LogManager::new(&reactor, Path::new(DATA), Arc::default(), config, Default::default());
         let log = Log::create(&manager, &dir(), KEY, LogConfig::default()).await.unwrap();
         begin(&manager).await;
         (manager, log)

@@ -5,9 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ringlane_acl::Operation;
 use ringlane_config::alterable::{Alterable, check_ignored, is_ignored_list};
 use ringlane_config::cordons;
-use ringlane_config::{
-    BrokerConfig, TopicConfig, Type, check_commit, check_page_cache_default,
-};
+use ringlane_config::{BrokerConfig, TopicConfig, Type, check_commit, check_page_cache_default};
 use ringlane_controller::{
     BrokerId, ClusterImage, Command, CommandError, ConfigAlteration, ConfigChange, ConfigResource,
     Outcome,

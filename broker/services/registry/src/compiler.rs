@@ -82,8 +82,7 @@ pub(crate) fn check(
     ];
     let mut messages = Vec::new();
     for (_, reader, writer, summary) in directions.into_iter().filter(|it| it.0) {
-        let reasons =
-            check_compatibility(reader, writer, policy).into_iter().take(MESSAGES_MAX);
+        let reasons = check_compatibility(reader, writer, policy).into_iter().take(MESSAGES_MAX);
         messages.extend(reasons.map(|reason| format!("{reason} ({level}: {summary})")));
     }
     messages

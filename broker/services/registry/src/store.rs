@@ -237,7 +237,7 @@ impl Store {
     /// Otherwise it decides again. Call [`Self::sync`] first.
     pub(crate) async fn write<T>(&self, decide: impl Fn(&State) -> Decision<T>) -> Result<T> {
         let (mut obstacle, mut delay) = ("other writes".to_owned(), Duration::ZERO);
-let mut backoff = Backoff::new(Duration::from_millis(1), CONFLICT_BACKOFF_MAX);
+        let mut backoff = Backoff::new(Duration::from_millis(1), CONFLICT_BACKOFF_MAX);
         let attempts = async {
             let _turn = self.writer.acquire().await;
             loop {
@@ -255,7 +255,7 @@ let mut backoff = Backoff::new(Duration::from_millis(1), CONFLICT_BACKOFF_MAX);
                     None => return Ok(value),
                     Some(reason) => obstacle = reason,
                 }
-self.reactor.sleep(std::mem::replace(&mut delay, backoff.next_delay())).await;
+                self.reactor.sleep(std::mem::replace(&mut delay, backoff.next_delay())).await;
             }
         };
         let result = self.reactor.timeout(WRITE_TIMEOUT, attempts).await;

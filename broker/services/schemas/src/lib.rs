@@ -9,10 +9,10 @@
 
 mod avro;
 pub mod columns;
+mod comments;
 mod comparison;
 mod connect;
 mod datum;
-mod comments;
 mod error;
 pub mod framing;
 mod json;

@@ -21,12 +21,7 @@ use crate::shard::replication::followings::{Slot, State, Subscription};
 
 impl Follower {
     /// Handles a message, unless its subscription has ended.
-    pub(super) async fn handle(
-        &self,
-        header: Header,
-        message: LeaderMessage,
-        frame_bytes: usize,
-    ) {
+    pub(super) async fn handle(&self, header: Header, message: LeaderMessage, frame_bytes: usize) {
         let slot = self.following.slot(header.key);
         let Some(slot) = slot.filter(|slot| slot.get().header == header) else { return };
         let mut current = slot.get();
@@ -368,5 +363,4 @@ mod tests {
             );
         }
     }
-
 }

@@ -158,7 +158,13 @@ async fn open(reactor: &Reactor) -> Result<Log, Box<dyn Error>> {
         recovered.merge(replayed);
     }
     replay_salvaged(&disk, &mut recovered, &partitions).await?;
-    let manager = LogManager::new(reactor, data, Arc::new(recovered), storage::manager_config(), Default::default());
+    let manager = LogManager::new(
+        reactor,
+        data,
+        Arc::new(recovered),
+        storage::manager_config(),
+        Default::default(),
+    );
     let (log, _) = Log::open(&manager, &storage::dir(), KEY, storage::small()).await?;
     manager.checkpoint_recovered_logs().await?;
     manager.open_journal().await?;

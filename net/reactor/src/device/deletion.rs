@@ -10,12 +10,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::Device;
+use crate::Queue;
 use crate::clock::Instant;
 use crate::file::File;
 use crate::linux::truncation_step;
 use crate::metadata::OpenOptions;
 use crate::scheduler::BackgroundWork;
-use crate::Queue;
 use crate::side::Side;
 
 /// Simulated segments have a few pages.

@@ -9,7 +9,6 @@ use std::rc::Rc;
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
-
 /// What one share allows in a round.
 const SHARE_TIME: Duration = Duration::from_nanos(500);
 
@@ -44,12 +43,7 @@ fn allowance(index: usize) -> Duration {
 
 impl Shares {
     /// Returns whether a task may run now. One that may not is woken when it may.
-    pub(super) fn admit(
-        &self,
-        priority: Queue,
-        place: &mut Option<Place>,
-        waker: &Waker,
-    ) -> bool {
+    pub(super) fn admit(&self, priority: Queue, place: &mut Option<Place>, waker: &Waker) -> bool {
         let account = &self.accounts[priority.index()];
         let mut waiting = account.waiting.borrow_mut();
         if place.is_some() {

@@ -45,7 +45,12 @@ fn read_key(label: &str, body: &str, password: &str) -> Result<PrivateKeyDer<'st
     } else if let Some((_, rest)) = body.split_once("DEK-Info:") {
         let (header, body) = rest.trim_start().split_once(char::is_whitespace).ok_or(MALFORMED)?;
         let (cipher, iv) = header.split_once(',').ok_or(MALFORMED)?;
-        encrypted::traditional(cipher, &hex::decode(iv).map_err(|_| MALFORMED)?, &decode(body)?, password)?
+        encrypted::traditional(
+            cipher,
+            &hex::decode(iv).map_err(|_| MALFORMED)?,
+            &decode(body)?,
+            password,
+        )?
     } else {
         return decode(body)?.try_into().map_err(|_| StoreError::KeyType);
     };
@@ -56,4 +61,3 @@ fn read_key(label: &str, body: &str, password: &str) -> Result<PrivateKeyDer<'st
 fn decode(body: &str) -> Result<Vec<u8>, StoreError> {
     STANDARD.decode(body.split_whitespace().collect::<String>()).map_err(|_| MALFORMED)
 }
-

@@ -187,7 +187,9 @@ impl Cursor {
 
     fn back_off(&self) {
         let failures = self.failures.replace((self.failures.get() + 1).min(8));
-        self.retry_at.set(self.host.reactor().now() + Backoff::new(BACKOFF, BACKOFF_MAX).delay_after(failures));
+        self.retry_at.set(
+            self.host.reactor().now() + Backoff::new(BACKOFF, BACKOFF_MAX).delay_after(failures),
+        );
         self.is_checked.set(false);
     }
 

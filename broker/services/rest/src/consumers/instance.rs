@@ -218,7 +218,8 @@ async fn ending(service: &Service, mailbox: &Mailbox) {
 }
 
 async fn serve(reader: &mut Reader, operation: &Operation) -> Result<Reply> {
-    let is_empty = ringlane_properties::without_mark(operation.body.as_bytes()).trim_ascii().is_empty();
+    let is_empty =
+        ringlane_properties::without_mark(operation.body.as_bytes()).trim_ascii().is_empty();
     let body: Body = if is_empty {
         Body::default()
     } else {

@@ -154,7 +154,10 @@ fn the_content_model_decides_whether_members_may_come_and_go() {
     );
     let (without, with) = (json(&object("", partly)), json(&object(a, partly)));
     assert_eq!(verdict(&without, &with), "");
-    assert_eq!(crate::check_compatibility(&with, &without, crate::Policy::Strict)[1].kind, uncovered);
+    assert_eq!(
+        crate::check_compatibility(&with, &without, crate::Policy::Strict)[1].kind,
+        uncovered
+    );
 }
 
 #[test]

@@ -27,7 +27,10 @@ fn parse_with(schema_type: SchemaType, text: &str, named: &[(&str, &str)]) -> Sc
     assert_eq!(parse(schema.text()).text(), schema.text());
     assert_eq!(parse(schema.text()).normalized(), schema.normalized());
     assert_eq!(parse(schema.normalized()).normalized(), schema.normalized());
-    assert_eq!(check_compatibility(&schema, &parse(&schema.serialized()), crate::Policy::Strict), []);
+    assert_eq!(
+        check_compatibility(&schema, &parse(&schema.serialized()), crate::Policy::Strict),
+        []
+    );
     schema
 }
 
@@ -39,7 +42,9 @@ fn assert_invalid(schema_type: SchemaType, text: &str, part: &str) {
 
 /// The kind of the first reason, or "" if `reader` can read `writer`.
 fn verdict(reader: &Schema, writer: &Schema) -> &'static str {
-    check_compatibility(reader, writer, crate::Policy::Strict).first().map_or("", |reason| reason.kind)
+    check_compatibility(reader, writer, crate::Policy::Strict)
+        .first()
+        .map_or("", |reason| reason.kind)
 }
 
 /// Checks rows of two schemas, the verdict with the first as reader, and that with the second.

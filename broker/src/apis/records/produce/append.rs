@@ -187,8 +187,7 @@ fn admit(
         }
         let limits = limits(config, options, batch.now_ms);
         let sent = (&work.records[..], work.inspection.as_deref());
-        let Some(correction) = codecs::validate_inline(shard, sent, &limits, codec)
-        else {
+        let Some(correction) = codecs::validate_inline(shard, sent, &limits, codec) else {
             return Ok(Err(Wait::Validation));
         };
         correction?.apply(&mut work.records);

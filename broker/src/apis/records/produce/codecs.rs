@@ -43,7 +43,8 @@ pub(super) async fn validate_beside(
     records: &[u8],
     limits: &Limits,
 ) -> Result<Correction, ProduceResult> {
-    let (own_limits, most) = (limits.clone(), limits.record_bytes_max.min(STREAMED_RECORD_BYTES_MAX));
+    let (own_limits, most) =
+        (limits.clone(), limits.record_bytes_max.min(STREAMED_RECORD_BYTES_MAX));
     let memory = codec_of(records).stream_bytes(payload_of(records)).saturating_add(2 * most);
     let stream = move |records: &[u8]| Ok(validate_as_stream(records, &own_limits, most));
     if let Some(correction) = compute(shard, records, memory, stream).await? {

@@ -74,4 +74,3 @@ fn looks_like_resources(path: &Path) -> bool {
 fn bytes_of(path: &Path) -> io::Result<Vec<u8>> {
     crate::input::read_file_or_stdin(path, FILE_BYTES_MAX)
 }
-

@@ -15,7 +15,8 @@ const FILE_BYTES_MAX: u64 = 64 << 20;
 /// Of a CSV file that has several groups, only the rows of `group` count.
 pub(super) fn read(path: &Path, group: &str) -> Result<Vec<GroupOffset>, Failure> {
     let bytes = crate::input::read_file(path, FILE_BYTES_MAX).map_err(|it| it.to_string());
-    let text = bytes.and_then(|bytes| Ok(decode_text(&bytes).map_err(|it| it.to_string())?.into_owned()));
+    let text =
+        bytes.and_then(|bytes| Ok(decode_text(&bytes).map_err(|it| it.to_string())?.into_owned()));
     let offsets = text.and_then(|text| parse(&text, group));
     offsets.map_err(|why| format!("cannot read {}: {why}", path.display()).into())
 }

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use ringlane_schemas::SchemaType;
 use ringlane_properties::decode_text;
+use ringlane_schemas::SchemaType;
 use serde_json::{Value, json};
 
 use crate::failure::Failure;

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use ringlane_cli::failure::Failure;
 use ringlane_cli::input;
 use ringlane_cli::output::tell;
-use ringlane_reactor::Reactor;
 use ringlane_properties::decode_text;
+use ringlane_reactor::Reactor;
 
 use super::Sink;
 
@@ -33,7 +33,9 @@ pub(super) async fn produce(
         let mut content = disk.read(&path, FILE_BYTES_MAX).await.map_err(failed)?;
         input::check_file(&path, &content).map_err(failed)?;
         if sink.encoders.value.is_some() {
-            let text = decode_text(&content).map_err(|error| failed(io::Error::other(error)))?.into_owned();
+            let text = decode_text(&content)
+                .map_err(|error| failed(io::Error::other(error)))?
+                .into_owned();
             content = text.into_bytes();
         }
         let key = key(&path);

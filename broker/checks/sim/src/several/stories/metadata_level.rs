@@ -87,4 +87,3 @@ fn the_level_rises_when_the_last_node_allows_it() {
     }
     assert_eq!(level(&mut brokers, METADATA), MetadataLevel::LATEST.0);
 }
-

@@ -84,6 +84,19 @@ fn history_fills_any_link_and_keeps_its_queue_short() {
 }
 
 #[test]
+fn a_live_stream_fills_any_link_and_bounds_its_queue() {
+    let limits = &WindowLimits::STREAM;
+    for (rate, round_trip_ms) in [(1e6, 1), (5e6, 1), (5e6, 200), (1e8, 100), (1e9, 1)] {
+        let mut link = Link::new(limits);
+        link.run(10, rate, round_trip_ms);
+        let (used, queue_ms) = link.run(20, rate, round_trip_ms);
+        assert!(used > 0.95, "{used} of {rate} at {round_trip_ms} ms");
+        let limit = limits.queue.as_millis() + 200 + 2 * u128::from(round_trip_ms);
+        assert!(queue_ms <= limit, "{queue_ms} ms with {rate} at {round_trip_ms} ms");
+    }
+}
+
+#[test]
 fn a_window_follows_a_link_that_becomes_slower_longer_or_faster() {
     let mut link = Link::new(&WindowLimits::HISTORY);
     link.run(1, 1e8, 1);

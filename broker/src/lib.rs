@@ -29,8 +29,4 @@ mod tiering;
 
 pub use logs::misnamed;
 pub use replication::REPLICATION_ERROR_CAUSES;
-pub use ringlane_client_metrics as client_metrics;
-pub use ringlane_config as config;
-pub use ringlane_config::loggers;
-pub use ringlane_coordinator::{group, transaction};
 pub use shard::descriptors;

@@ -6,7 +6,7 @@ use std::fmt::Write;
 use std::fs;
 
 use ringlane::apis::{Api, TABLE};
-use ringlane::config::{
+use ringlane_config::{
     BrokerConfig, GroupSettings, SECURITY_SETTINGS, Setting, TopicConfig, Type, broker_synonym,
 };
 

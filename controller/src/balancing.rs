@@ -4,7 +4,7 @@
 use rkyv::{Archive, Deserialize, Serialize};
 
 use crate::command::PartitionId;
-use crate::image::{BrokerId, ClusterImage, CoreIndex, Partition, Replica, Topic};
+use crate::image::{BrokerId, ClusterImage, Partition, Replica, ShardIndex, Topic};
 use crate::record::{RecordChange, RecordKind, RecordValue};
 use crate::replica_fault::{ReplicaFault, fault_of, is_intact};
 use crate::slack::slack_of;
@@ -68,7 +68,7 @@ pub enum BalanceAction {
     /// Lets an in-sync replica lead.
     Lead(BrokerId),
     /// Gives a replica to another core of its broker.
-    MoveCore(Replica, CoreIndex),
+    MoveCore(Replica, ShardIndex),
     /// Like `Complete`, but other replicas go than the reassignment was to remove.
     CompleteWithout {
         /// The target of the reassignment.

@@ -8,7 +8,7 @@ use ringlane_batch::{PartitionIndex, TopicId};
 use rkyv::with::Map;
 use rkyv::{Archive, Deserialize, Serialize};
 
-use crate::image::{BrokerId, CoreEndpoint, CoreIndex, Endpoint};
+use crate::image::{BrokerId, CoreEndpoint, Endpoint, ShardIndex};
 use crate::metadata::{PartitionIndexRecord, TopicIdRecord};
 
 /// A change of the cluster's state. Lists are answered item by item, in order: one refused item does not stop the others.
@@ -252,7 +252,7 @@ pub struct CoreMove {
     /// The replica's broker.
     pub broker: BrokerId,
     /// The core that shall own it.
-    pub core: CoreIndex,
+    pub core: ShardIndex,
 }
 
 impl fmt::Display for Command {

@@ -7,8 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ringlane_batch::TopicId;
-pub use ringlane_reactor::Notified;
-use ringlane_reactor::{LocalFuture, Reactor};
+use ringlane_reactor::{LocalFuture, Notified, Reactor};
 
 use crate::apply::recovery::lowest_producer_id;
 use crate::command::Command;

@@ -40,7 +40,7 @@ pub struct BrokerId(pub i32);
 #[derive(
     Archive, Serialize, Deserialize, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug,
 )]
-pub struct CoreIndex(pub u16);
+pub struct ShardIndex(pub u16);
 
 /// Where clients reach a broker through one of its listeners.
 #[derive(Archive, Serialize, Deserialize, Clone, PartialEq, Eq, Debug)]
@@ -68,7 +68,7 @@ impl fmt::Display for Endpoint {
 #[derive(Archive, Serialize, Deserialize, Clone, PartialEq, Eq, Debug)]
 pub struct CoreEndpoint {
     /// The core.
-    pub core: CoreIndex,
+    pub core: ShardIndex,
     /// Its own address.
     pub endpoint: Endpoint,
 }
@@ -102,7 +102,7 @@ pub struct Replica {
     /// The broker that holds it.
     pub broker: BrokerId,
     /// The core of that broker that owns it.
-    pub core: CoreIndex,
+    pub core: ShardIndex,
 }
 
 /// A partition's state. Its index is its place in [`Topic::partitions`].
@@ -129,7 +129,7 @@ pub struct Partition {
 
 impl Partition {
     /// The core that owns the replica on `broker`.
-    pub fn core_on(&self, broker: BrokerId) -> Option<CoreIndex> {
+    pub fn core_on(&self, broker: BrokerId) -> Option<ShardIndex> {
         self.replicas.iter().find(|replica| replica.broker == broker).map(|replica| replica.core)
     }
 

@@ -50,7 +50,7 @@ pub use command::{
     BrokerRegistration, Command, ConfigAlteration, ConfigChange, ConfigResource, CoreMove,
     IsrChange, ManualAssignment, NewPartitions, NewTopic, PartitionId, Reassignment,
 };
-pub use controller::{Controller, Notified};
+pub use controller::Controller;
 pub use cordons::{CordonErrors, avoid_cordoned};
 pub use deleted_ids::deleted_topic_ids;
 pub use delta::TopicDelta;
@@ -59,8 +59,8 @@ pub use extension::Extension;
 pub use features::{Advertisement, MetadataLevel, NodeFeatures, UpgradeBlocker};
 pub use growth::Growth;
 pub use image::{
-    Broker, BrokerId, ClusterImage, CoreEndpoint, CoreIndex, Endpoint, MIN_IN_SYNC_UNSET,
-    Partition, Replica, Topic,
+    Broker, BrokerId, ClusterImage, CoreEndpoint, Endpoint, MIN_IN_SYNC_UNSET, Partition, Replica,
+    ShardIndex, Topic,
 };
 pub use leader_record::LeaderRecord;
 pub use log_ends::{

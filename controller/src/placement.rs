@@ -12,7 +12,7 @@ use std::fmt;
 use ringlane_batch::TopicId;
 
 use crate::balancing::BrokerMode;
-use crate::image::{BrokerId, ClusterImage, CoreCounts, CoreIndex, Replica};
+use crate::image::{BrokerId, ClusterImage, CoreCounts, Replica, ShardIndex};
 
 pub(crate) use brokers::BrokerLoads;
 pub(crate) use leaders::{LeaderCounts, place_by_leader};
@@ -40,7 +40,7 @@ impl CoreLoads {
 
     /// Returns the place of a new replica on `broker`: the first of its least loaded cores.
     fn next_on(&self, broker: BrokerId) -> Replica {
-        Replica { broker, core: CoreIndex(least_loaded(self.on(broker)) as u16) }
+        Replica { broker, core: ShardIndex(least_loaded(self.on(broker)) as u16) }
     }
 
     /// Like [`Self::next_on`], among the cores that a topic may use.
@@ -81,7 +81,7 @@ fn least_loaded(loads: &[u32]) -> usize {
 /// Evens out the replicas of one broker over `core_count` cores: no two cores differ by more than one replica afterwards,
 /// and no more replicas move than that takes. `cores` holds the present core of each replica, in a fixed order, and is
 /// changed in place.
-pub(crate) fn spread(cores: &mut [CoreIndex], core_count: u16) {
+pub(crate) fn spread(cores: &mut [ShardIndex], core_count: u16) {
     assert!(core_count > 0, "a broker has at least one core");
     let quotas = quotas(cores, core_count);
     let mut loads = vec![0; usize::from(core_count)];
@@ -96,14 +96,14 @@ pub(crate) fn spread(cores: &mut [CoreIndex], core_count: u16) {
     for at in homeless {
         let core = least_loaded(&loads);
         loads[core] += 1;
-        cores[at] = CoreIndex(core as u16);
+        cores[at] = ShardIndex(core as u16);
     }
     let (least, most) = (loads.iter().min(), loads.iter().max());
     assert!(most.zip(least).is_some_and(|(most, least)| most - least <= 1), "cores are even");
 }
 
 /// How many replicas each core may keep: an even share, the remainder going to the cores that hold most now.
-fn quotas(cores: &[CoreIndex], core_count: u16) -> Vec<u32> {
+fn quotas(cores: &[ShardIndex], core_count: u16) -> Vec<u32> {
     let count = usize::from(core_count);
     let mut loads = vec![0u32; count];
     for core in cores {

@@ -11,7 +11,7 @@ use rkyv::{Archive, Deserialize, Serialize};
 
 use crate::command::PartitionId;
 use crate::features::MetadataLevel;
-use crate::image::{BrokerId, ClusterImage, CoreIndex, Partition, Replica};
+use crate::image::{BrokerId, ClusterImage, Partition, Replica, ShardIndex};
 use crate::record::{RecordKind, RecordValue};
 use crate::slack::slack_of;
 
@@ -54,7 +54,7 @@ pub struct FaultReport {
     /// Its broker epoch.
     pub epoch: i64,
     /// The core that owns the replicas.
-    pub core: CoreIndex,
+    pub core: ShardIndex,
     /// The replicas and their faults.
     pub faults: Vec<(PartitionId, ReplicaFault)>,
 }

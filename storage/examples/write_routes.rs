@@ -172,9 +172,7 @@ fn manager(reactor: &Reactor, trial: &Trial) -> LogManager {
     let mut config = LogManagerConfig::default();
     config.journal.file_bytes = (config.journal.file_bytes >> trial.shards.ilog2()).max(8 << 20);
     let config = LogManagerConfig { write_once: once, io, ..config };
-    let manager =
-        LogManager::new(reactor, &trial.directory, Arc::default(), config, Default::default());
-    manager
+    LogManager::new(reactor, &trial.directory, Arc::default(), config, Default::default())
 }
 
 async fn run_shard(reactor: Reactor, trial: Trial) -> io::Result<Counts> {

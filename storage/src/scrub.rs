@@ -3,7 +3,6 @@
 //! scrubbers of a device share.
 
 use ringlane_batch::Offset;
-use ringlane_reactor::Reactor;
 
 use crate::error::ReadError;
 use crate::log::Log;
@@ -21,7 +20,6 @@ pub struct ScrubReport {
 
 /// A shard's scrubber.
 pub struct Scrubber {
-    reactor: Reactor,
     /// The most that all scrubbers together read from one device.
     bytes_per_second: u64,
 }
@@ -31,9 +29,9 @@ impl Scrubber {
     ///
     /// # Panics
     /// When the rate is 0: then there should be no scrubber.
-    pub fn new(reactor: &Reactor, bytes_per_second: u64) -> Self {
+    pub fn new(bytes_per_second: u64) -> Self {
         assert!(bytes_per_second > 0, "a scrubber that may not read is not made");
-        Self { reactor: reactor.clone(), bytes_per_second }
+        Self { bytes_per_second }
     }
 
     /// Reads every complete segment of `log` below its recovery point. The log remembers the

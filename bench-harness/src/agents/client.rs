@@ -37,10 +37,12 @@ impl Link {
         token: &Token,
         timeout: Duration,
     ) -> Self {
-        let mut config = ClientConfig::default();
-        config.stall_timeout = Some(timeout);
-        config.body_bytes_max = RESPONSE_BYTES_MAX;
-        config.queue = Queue::Client;
+        let config = ClientConfig {
+            stall_timeout: Some(timeout),
+            body_bytes_max: RESPONSE_BYTES_MAX,
+            queue: Queue::Client,
+            ..ClientConfig::default()
+        };
         let client = Client::new(reactor, config);
         Self { address: address.to_owned(), authorization: token.header(), client }
     }

@@ -70,10 +70,12 @@ type Refusal = (StatusCode, String);
 /// Serves until the process is asked to end, and its load has deleted its topics.
 pub(crate) async fn serve(reactor: Reactor, config: AgentConfig) -> io::Result<()> {
     let (listener, address) = ringlane_http::listen(&reactor, config.address).await?;
-    let mut limits = ServerConfig::default();
-    limits.connections_max = CONNECTIONS_MAX;
-    limits.body_bytes_max = REQUEST_BYTES_MAX;
-    limits.queue = Queue::Client;
+    let limits = ServerConfig {
+        connections_max: CONNECTIONS_MAX,
+        body_bytes_max: REQUEST_BYTES_MAX,
+        queue: Queue::Client,
+        ..ServerConfig::default()
+    };
     let agent = Rc::new(Agent {
         reactor: reactor.clone(),
         instance: reactor.random_u64(),

@@ -1,6 +1,6 @@
 //! A comparison in the terminal. The table comes last, where it stays on the screen.
 
-use crate::compare::{End, Judged, Level, Report, Shaped, shapes_table, terms};
+use crate::compare::{End, Judged, Report, Shaped, shapes_table, terms};
 use crate::report::Colors;
 use crate::terminal::thousands;
 
@@ -117,7 +117,7 @@ fn table(report: &Report, colors: Colors) -> String {
     }
     for End { durability, sentence } in &report.ends {
         let levels = report.levels.iter().filter(|level| level.durability == *durability);
-        let lines: Vec<String> = levels.map(Level::in_a_line).collect();
+        let lines: Vec<String> = levels.map(|level| level.in_a_line()).collect();
         text.push_str(&format!("\ndurability {durability}\n{}\n{sentence}\n", lines.join("\n")));
     }
     text

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use clap::Args;
-use ringlane_client::Properties;
+use ringlane_properties::Properties;
 use ringlane_reactor::allowed_cpus;
 
 use super::failure::Failure;

@@ -23,7 +23,7 @@ use crate::scenario::Scenario;
 use crate::search::Search;
 use crate::terminal::thousands;
 use crate::units::Rate;
-use crate::validity::Problem;
+use crate::validity::{Cause, Problem};
 
 /// The share of its own maximum at which a load with keys and three groups begins. Nearly every
 /// record is a batch, which two followers and three groups fetch.
@@ -244,7 +244,7 @@ fn climb(
             Ok(()) => measure(runner, &step, climbers.iter().map(|&at| series[at]), report)?,
             Err(why) if purpose == Purpose::Higher => {
                 plan.say(&format!("{} records/s are not measured: {why}", thousands(rate)));
-                vec![Some(why); climbers.len()]
+                vec![Some(Cause::DiskFull.with(why)); climbers.len()]
             }
             Err(why) => return Err(why),
         };
@@ -323,7 +323,7 @@ fn measure<'a>(
         report.defaults.flat_out = defaults;
         runner.publish(report);
         let fault = measured().find(|turns| turns.is_faulty()).and_then(Turns::problem);
-        return outcome.and(fault.map_or(Ok(Vec::new()), Err));
+        return outcome.and(fault.map_or(Ok(Vec::new()), |it| Err(it.sentence)));
     }
     report.defaults.levels.extend(defaults);
     for &durability in &runner.plan.levels {

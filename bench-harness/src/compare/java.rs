@@ -4,8 +4,9 @@
 use std::io;
 use std::time::Duration;
 
-use ringlane_client::{Admin, Client, ClientConfig, Dialer, Error, NewTopic};
+use ringlane_client::{Admin, Client, ClientConfig, Error, NewTopic};
 use ringlane_properties::Properties;
+use ringlane_transport::Dialer;
 use serde::Serialize;
 
 use super::contender::Contender;

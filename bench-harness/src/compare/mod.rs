@@ -79,7 +79,6 @@ pub(crate) use report::Report;
 pub(crate) use shapes::{
     JAVA_BUFFER, JAVA_LINGER, STEADY_PARTITIONS, Shape, Shaped, table as shapes_table,
 };
-pub use summary::summary;
 pub(crate) use summary::{picture, summary};
 pub(crate) use terms::terms;
 pub use warm::WarmUp;

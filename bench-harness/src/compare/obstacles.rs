@@ -139,7 +139,9 @@ fn of_unit(unit: &str, sides: &[RunResult], circumstances: &Circumstances) -> Ve
         // With one record at a time, even a busy broker has no queue.
         "us" if is_closed_loop => Vec::new(),
         "us" => sides.iter().enumerate().filter_map(saturated).collect(),
-        _ if has_proxy && unit != "records/s" => void(PROXY_COSTS),
+        _ if has_proxy && unit != "records/s" => {
+            void("the CPU, memory and disk figures may be those of a proxy")
+        }
         "MiB" if circumstances.has_fixed_heap => {
             void("Kafka's heap size is fixed by the comparison")
         }

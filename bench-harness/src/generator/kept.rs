@@ -3,9 +3,10 @@
 use std::io;
 use std::time::Duration;
 
-use ringlane_client::{Admin, Client, ClientConfig, Dialer};
+use ringlane_client::{Admin, Client, ClientConfig};
 use ringlane_properties::Properties;
 use ringlane_reactor::Reactor;
+use ringlane_transport::Dialer;
 
 use super::clean_up::delete_topics;
 

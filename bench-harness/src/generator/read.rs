@@ -6,10 +6,10 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_client::{
-    Consumer, ConsumerConfig, Either, Error, Fetched, GroupConfig, GroupConsumer, Isolation,
-    OffsetReset, Position, race,
+    Consumer, ConsumerConfig, Error, Fetched, GroupConfig, GroupConsumer, Isolation, OffsetReset,
+    Position,
 };
-use ringlane_reactor::{Instant, Notify, Queue, Reactor, Task};
+use ringlane_reactor::{Either, Instant, Notify, Queue, Reactor, Task, race};
 
 use super::drain::Drain;
 use super::plan::{Run, Times};
@@ -140,8 +140,8 @@ impl Readers {
         while !self.ending.get() {
             let ending = self.end_bell.notified();
             match race(member.poll(), ending).await {
-                Either::Left(polled) => self.take(number, None, polled).await,
-                Either::Right(()) => break,
+                Either::First(polled) => self.take(number, None, polled).await,
+                Either::Second(()) => break,
             }
         }
         // What it fails to tell, the coordinator finds out when the session times out.

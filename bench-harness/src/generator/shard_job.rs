@@ -3,9 +3,10 @@
 use std::io;
 use std::sync::mpsc;
 
-use ringlane_client::{Client, ClientConfig, Dialer, Error};
+use ringlane_client::{Client, ClientConfig, Error};
 use ringlane_properties::Properties;
 use ringlane_reactor::Reactor;
+use ringlane_transport::Dialer;
 
 use super::kept::KeptTopics;
 use super::plan::{Part, Role, Slot};

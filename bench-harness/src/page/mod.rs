@@ -38,13 +38,11 @@ use text::escape;
 pub(crate) use diff::{diff_page, diff_png};
 pub use history::history_page;
 pub use paper::{page as paper_page, paper_pictures};
-pub use pictures::pictures;
 pub(crate) use pictures::report_pictures;
 pub(crate) use text::date;
 
 pub(crate) use png::check_png;
-pub(crate) use run::run_page;
-pub use run::{run_page, run_png};
+pub(crate) use run::{run_page, run_png};
 
 /// A kind of latency.
 #[derive(Clone, Copy)]

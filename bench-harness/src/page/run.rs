@@ -47,7 +47,7 @@ pub(crate) fn run_page(result: &RunResult, agents: &[AgentReport]) -> String {
 ///
 /// # Errors
 /// A sentence: no font, or nothing was measured.
-pub fn run_png(result: &RunResult) -> Result<Vec<u8>, String> {
+pub(crate) fn run_png(result: &RunResult) -> Result<Vec<u8>, String> {
     png(&result.target, &figures(result))
 }
 

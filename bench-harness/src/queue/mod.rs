@@ -6,13 +6,15 @@ mod tally;
 
 use std::time::Duration;
 
-use ringlane_client::{Admin, Client, ClientConfig, Dialer, Error, NewTopic, Properties};
+use pass::Pass;
+use ringlane_client::{Admin, Client, ClientConfig, Error, NewTopic};
+use ringlane_properties::Properties;
 use ringlane_reactor::Reactor;
+use ringlane_transport::Dialer;
 use serde::Serialize;
 
 use crate::generator::addresses;
 use crate::percentiles::{Percentiles, latencies};
-use pass::Pass;
 
 /// What is measured.
 #[derive(Clone, Debug, Serialize, clap::Args)]

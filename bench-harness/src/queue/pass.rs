@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use ringlane_client::share::{Acknowledge, ShareConfig, ShareConsumer, ShareRecords};
 use ringlane_client::{
-    Admin, Client, ConfigChange, Either, Error, Producer, ProducerConfig, ProducerRecord, race,
+    Admin, Client, ConfigChange, Error, Producer, ProducerConfig, ProducerRecord,
 };
-use ringlane_reactor::{Instant, Notify, Queue, Reactor};
+use ringlane_reactor::{Either, Instant, Notify, Queue, Reactor, race};
 
 use super::Load;
 use super::tally::{Tally, write_value};
@@ -77,7 +77,7 @@ async fn join(
         (0..load.consumers).map(|_| ShareConsumer::new(client, config.clone())).collect();
     while let Some(waiting) = all.iter_mut().find(|consumer| consumer.assigned_count() == 0) {
         // This only looks for an error: a fetch needs a poll that waits.
-        if let Either::Left(Err(error)) = race(waiting.poll(), async {}).await {
+        if let Either::First(Err(error)) = race(waiting.poll(), async {}).await {
             return Err(error);
         }
         if reactor.now() >= deadline {
@@ -164,7 +164,7 @@ impl Progress {
 
     async fn consume(self: Rc<Self>, mut consumer: ShareConsumer) -> Result<(), Error> {
         let mut end = std::pin::pin!(self.end());
-        while let Either::Left(records) = race(consumer.poll(), &mut end).await {
+        while let Either::First(records) = race(consumer.poll(), &mut end).await {
             let records = records?;
             let (count, this) = (self.see(&records)?, self.clone());
             let result = consumer.acknowledge_all(&records, Acknowledge::Accept);

@@ -207,7 +207,7 @@ fn a_tail_that_is_the_machines_is_told_everywhere() {
     let table = report(&result, &measured.total.produce, Colors(false));
     let row = table.lines().find(|line| line.starts_with("  machine")).expect("a row");
     assert!(row.contains("55.0 ms") && table.contains(&format!("note: {sentence}")), "{table}");
-    let page = run_page(&result);
+    let page = run_page(&result, &[]);
     assert!(page.contains("<td>machine</td>") && page.contains("are due to the machine"));
     let json = serde_json::to_value(&result).expect("plain values");
     assert_eq!(json["machine"]["pause_us"]["max"].as_f64().map(f64::round), Some(55_017.0));

@@ -3,13 +3,13 @@
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
+use ringlane_acl::{Operation, Resource, ResourceType};
 use ringlane_reactor::{Meter, Queue, Reactor, Task};
 use ringlane_wire::ErrorCode;
 use serde_json::Value;
 
 use super::{Handled, LocalFuture, Request, Started};
 use crate::security::audit::Origin;
-use crate::security::{Operation, Resource, ResourceType};
 
 /// Authorized operations that the client did not ask for (KIP-430).
 const NOT_REQUESTED: i32 = i32::MIN;

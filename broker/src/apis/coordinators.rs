@@ -5,13 +5,13 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_batch::PartitionIndex;
+use ringlane_coordinator::group::{Now, RequestToken};
 use ringlane_reactor::{LocalFuture, ShardId, race};
 use ringlane_wire::ErrorCode;
 
 use crate::cluster::leadership::is_latest_leader;
 use crate::cluster::topic_creation;
 use crate::coordinator::{Coordinator, Coordinators, StateMachine, partition_of};
-use crate::group::{Now, RequestToken};
 use crate::shard::Shard;
 
 /// How long a failed leadership check is repeated. A follower that is slow for a moment fails it,

@@ -5,6 +5,7 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
+use ringlane_acl::{Operation, ResourceType};
 use ringlane_reactor::{Meter, Part};
 use ringlane_wire::ApiKey;
 use ringlane_wire::header::decode_request_header;
@@ -14,7 +15,6 @@ use super::{
     Answer, Api, Client, Handled, LocalFuture, Request, Started, access, admin, discovery, groups,
     large_responses, listeners, manage, records, security, share, telemetry, traffic, transactions,
 };
-use crate::security::{Operation, ResourceType};
 use crate::shard::Shard;
 use crate::shard::memory::MemoryReservation;
 

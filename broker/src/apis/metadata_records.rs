@@ -1,6 +1,6 @@
 //! Stores what a request changes as metadata records.
 
-use ringlane_controller::{CommandError, Extension, MetadataLevel, Outcome, RecordChange};
+use ringlane_controller::{Extension, Outcome, RecordChange};
 use ringlane_wire::ErrorCode;
 
 use super::{Request, errors};

@@ -38,18 +38,18 @@ use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
 use bytes::{Bytes, BytesMut};
-use ringlane_reactor::Part;
-use ringlane_wire::{ApiKey, Decode, DecodeError, EncodeError, ErrorCode, Message, Reader, frame};
-
-use crate::security::{Operation, ResourceType, Session};
-use crate::shard::memory::MemoryReservation;
-use crate::shard::{NODE_CLIENT_ID, Shard};
-
 pub use dispatch::TABLE;
 pub(crate) use dispatch::start;
 pub(crate) use peer::{DetachedPeer, Peer, Stage};
 use records::produce::Produce;
+use ringlane_acl::{Operation, ResourceType};
+use ringlane_reactor::Part;
+use ringlane_wire::{ApiKey, Decode, DecodeError, EncodeError, ErrorCode, Message, Reader, frame};
 use throttle::Throttle;
+
+use crate::security::Session;
+use crate::shard::memory::MemoryReservation;
+use crate::shard::{NODE_CLIENT_ID, Shard};
 
 type LocalFuture<T> = Pin<Box<dyn Future<Output = T>>>;
 

@@ -4,6 +4,7 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::net::SocketAddr;
 use std::rc::Rc;
 
+use ringlane_acl::{Operation, Principal};
 use ringlane_batch::TopicId;
 use ringlane_reactor::{Instant, Meter, Notify, OneshotSender, Queue, ShardId, Task};
 use ringlane_sorted::SortedSet;
@@ -13,7 +14,7 @@ use super::records::fetch::KeptPlan;
 use super::records::produce::Produce;
 use crate::load::ClientSlot;
 use crate::partition::PartitionKey;
-use crate::security::{Operation, Principal, Proof, Session};
+use crate::security::{Proof, Session};
 use crate::shard::{DetachedSession, Shard};
 
 /// A consumer at the tail reads from memory, or a few batches from a file.

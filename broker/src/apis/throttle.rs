@@ -5,12 +5,12 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
+use ringlane_acl::{Operation, Resource};
 use ringlane_reactor::{Instant, Meter, Queue};
 use ringlane_wire::{ApiKey, ErrorCode};
 
 use super::Request;
 use crate::quota::{Allowance, QuotaKind, Usage, percentage};
-use crate::security::{Operation, Resource};
 use crate::shard::{Shard, home_of};
 
 /// How quotas treat one request.

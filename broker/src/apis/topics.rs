@@ -3,16 +3,16 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use ringlane_acl::{Operation, Resource};
 use ringlane_batch::{LeaderEpoch, PartitionIndex, TopicId};
+use ringlane_config::DEAD_LETTERS_TOPIC;
 use ringlane_controller::{ClusterImage, Topic};
 use ringlane_reactor::ShardId;
 use ringlane_wire::{ErrorCode, Uuid};
 
 use super::Request;
-use crate::config::DEAD_LETTERS_TOPIC;
 use crate::coordinator::internal_topic;
 use crate::partition::{Partition, PartitionHandle, PartitionKey};
-use crate::security::{Operation, Resource};
 use crate::shard::Shard;
 
 /// Whether clients may not write to it.

@@ -4,10 +4,10 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use ringlane_config::cordons;
 use ringlane_controller::{ClusterImage, Command, ConfigAlteration, ConfigResource, is_cordoned};
 use tracing::debug;
 
-use crate::config::cordons;
 use crate::shard::Shard;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(100);

@@ -11,8 +11,7 @@ use std::time::Duration;
 
 use ringlane_balancer::{Balancer, Next, Settings, manual};
 use ringlane_controller::{
-    BalanceAction, BalanceStep, ClusterImage, Command, Extension, MetadataLevel, Outcome,
-    Reassignment,
+    BalanceAction, BalanceStep, ClusterImage, Command, Extension, Outcome, Reassignment,
 };
 use tracing::{debug, info};
 

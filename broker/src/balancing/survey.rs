@@ -9,13 +9,13 @@ use ringlane_balancer::{
     Checkpoint, DescribeCatchUps, Disk, Measure, ReplicaReport, Report, Survey,
 };
 use ringlane_client::balance::CatchUp;
+use ringlane_config::cordons;
 use ringlane_controller::{BrokerId, ClusterImage};
 use ringlane_reactor::join_all;
 use ringlane_sorted::SortedSet;
 use tracing::warn;
 
 use crate::cluster::calls;
-use crate::config::cordons;
 use crate::partition::Partition;
 use crate::shard::{CONTROLLER_SHARD, Shard};
 

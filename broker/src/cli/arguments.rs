@@ -6,7 +6,7 @@ use std::ffi::OsString;
 use clap::builder::{PathBufValueParser, TypedValueParser, ValueParser};
 use clap::error::{ContextKind, ContextValue};
 use clap::{ArgMatches, Command, Error};
-use ringlane_cli::escape;
+use ringlane_command::escape;
 use ringlane_properties::expand_home;
 
 /// What other tools call a command, and its name here.

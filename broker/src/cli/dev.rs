@@ -10,13 +10,12 @@ mod topics;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use clap::{Args, value_parser};
-use ringlane_cli::failure::Failure;
-use ringlane_reactor::termination_requested;
-
 use addresses::{Addresses, DEFAULT_PORT, Plan};
+use clap::{Args, value_parser};
 use data::Data;
 use parent::Parent;
+use ringlane_command::failure::Failure;
+use ringlane_reactor::termination_requested;
 use supervisor::{Node, Outcome, Supervisor};
 use topics::Seed;
 

@@ -2,13 +2,13 @@
 
 use std::path::Path;
 
-use ringlane::{config, server};
-use ringlane_cli::failure::Failure;
+use ringlane::server;
 use ringlane_cli::{BrokerLibrary, NodeSettings, Rejection};
-use ringlane_client::Dialer;
+use ringlane_command::failure::Failure;
 use ringlane_controller::{Endpoint, Transport};
 use ringlane_reactor::Reactor;
 use ringlane_remote::StoreConfig;
+use ringlane_transport::Dialer;
 
 use super::start::sources;
 
@@ -33,8 +33,8 @@ impl BrokerLibrary for Library {
         file: Option<(&str, &[u8])>,
         overrides: &[String],
     ) -> Result<Option<StoreConfig>, String> {
-        let loaded = config::load(file, overrides).map_err(|error| error.to_string())?;
-        Ok(config::store_config(&loaded.config))
+        let loaded = ringlane_config::load(file, overrides).map_err(|error| error.to_string())?;
+        Ok(ringlane_config::store_config(&loaded.config))
     }
 
     fn node_settings(

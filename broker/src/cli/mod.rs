@@ -4,9 +4,9 @@
 use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
-use ringlane::config::{BrokerConfig, SECURITY_SETTINGS, TopicConfig};
-use ringlane_cli::failure::Failure;
-use ringlane_cli::output::print_line;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::print_line;
+use ringlane_config::{BrokerConfig, SECURITY_SETTINGS, TopicConfig};
 use ringlane_properties::nearest_name;
 
 mod allocator;

@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
-use ringlane::config::{BrokerConfig, Loaded, SECURITY_SETTINGS, Setting};
 use ringlane::descriptors::Descriptors;
-use ringlane::loggers::LogFilter;
 use ringlane::server::Broker;
-use ringlane_cli::failure::Failure;
-use ringlane_cli::output;
+use ringlane_command::failure::Failure;
+use ringlane_command::output;
+use ringlane_config::loggers::LogFilter;
+use ringlane_config::{BrokerConfig, Loaded, SECURITY_SETTINGS, Setting};
 use ringlane_reactor::requirements::{kernel_release, untested_kernel_warning};
 use ringlane_reactor::{
     Driver, Severity, ShardConfig, choose_driver, memory_limit, open_files_max, read_to_string,
@@ -103,7 +103,7 @@ impl Start {
         checks::mounts(&config).map_err(|failure| failure.to_string())?;
         checks::fast_commit(&config, true).map_err(|failure| failure.to_string())?;
         // Not fatal: some platforms give a container another user id at each start.
-        if let Err(warning) = ringlane_cli::owner::keep(&config.metadata_directory()) {
+        if let Err(warning) = ringlane_command::owner::keep(&config.metadata_directory()) {
             warn!("{warning}");
         }
         let placement = Arc::new(Placement::of(&config));

@@ -3,11 +3,11 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use ringlane_config::BrokerConfig;
 use ringlane_controller::{ClusterImage, Extension, MetadataLevel, NodeFeatures, UpgradeBlocker};
 use ringlane_wire::ErrorCode;
 use tracing::info;
 
-use crate::config::BrokerConfig;
 use crate::coordinator::TRANSACTION_VERSION;
 use crate::shard::Shard;
 

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use ringlane_batch::Offset;
 use ringlane_controller::{
-    BalanceAction, BalanceStep, ClusterImage, CoreIndex, Extension, PartitionId, Replica,
+    BalanceAction, BalanceStep, ClusterImage, Extension, PartitionId, Replica, ShardIndex,
 };
 use ringlane_isr::Doubts;
 use ringlane_reactor::Queue;
@@ -30,7 +30,7 @@ use crate::shard::{Departing, Retry, Shard};
 #[derive(Clone)]
 struct Parcel {
     key: PartitionKey,
-    from: CoreIndex,
+    from: ShardIndex,
     log: Result<Handover, String>,
     high_watermark: Offset,
     in_sync_at: u64,
@@ -62,8 +62,8 @@ pub(super) async fn run(shard: &Rc<Shard>, image: &Arc<ClusterImage>) {
     shard.router.call_all(shard, complete).await;
 }
 
-fn own_core(shard: &Shard) -> CoreIndex {
-    CoreIndex(shard.reactor.shard().0)
+fn own_core(shard: &Shard) -> ShardIndex {
+    ShardIndex(shard.reactor.shard().0)
 }
 
 fn has_moved(shard: &Shard, image: &ClusterImage, key: PartitionKey) -> bool {

@@ -3,11 +3,11 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use ringlane_config::schemas::is_registrys;
 use ringlane_controller::{ClusterImage, Extension, Growth, Outcome};
 use ringlane_registry::TOPIC as SCHEMAS_TOPIC;
 use tracing::{debug, info};
 
-use crate::config::schemas::is_registrys;
 use crate::coordinator::{INTERNAL_TOPICS, InternalTopic};
 use crate::shard::Shard;
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use ringlane_batch::{LeaderEpoch, Offset};
 use ringlane_controller::{
-    ClusterImage, CoreIndex, Extension, LogEnd, LogReport, LogReports, MetadataLevel, Outcome,
-    Partition, PartitionId, TopicDelta, has_outdated_isr, slack_of,
+    ClusterImage, Extension, LogEnd, LogReport, LogReports, Outcome, Partition, PartitionId,
+    ShardIndex, TopicDelta, has_outdated_isr, slack_of,
 };
 use ringlane_reactor::{Instant, race};
 use ringlane_sorted::SortedMap;
@@ -77,7 +77,7 @@ pub(super) fn note_leaderless(shard: &Shard, image: &ClusterImage, delta: &Topic
 }
 
 fn is_leaderless_here(shard: &Shard, state: &Partition) -> bool {
-    let core = CoreIndex(shard.reactor.shard().0);
+    let core = ShardIndex(shard.reactor.shard().0);
     state.leader.is_none() && state.core_on(shard.broker()) == Some(core)
 }
 

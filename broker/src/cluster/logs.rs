@@ -7,7 +7,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use ringlane_batch::PartitionIndex;
-use ringlane_controller::{ClusterImage, CoreIndex, Topic, TopicDelta};
+use ringlane_config::{BrokerConfig, TopicConfig};
+use ringlane_controller::{ClusterImage, ShardIndex, Topic, TopicDelta};
 use ringlane_reactor::Queue;
 use ringlane_storage::{
     CompactionConfig, Deletion, Log, LogConfig, StorageError, partition_directory_name,
@@ -16,7 +17,6 @@ use tracing::error;
 
 use super::opening::{Missing, open_all};
 use super::roles;
-use crate::config::{BrokerConfig, TopicConfig};
 use crate::partition::{Partition, PartitionKey};
 use crate::replication;
 use crate::shard::log_dirs::{Place, Places};
@@ -191,7 +191,7 @@ pub(super) fn owned_indexes(shard: &Shard, topic: &Topic) -> Vec<PartitionIndex>
 }
 
 fn is_owned(shard: &Shard, state: &ringlane_controller::Partition) -> bool {
-    state.core_on(shard.broker()) == Some(CoreIndex(shard.reactor.shard().0))
+    state.core_on(shard.broker()) == Some(ShardIndex(shard.reactor.shard().0))
 }
 
 /// Returns whether a replica of this broker has changed its core.
@@ -207,7 +207,11 @@ pub(super) fn has_reused_name(deltas: &[TopicDelta], image: &ClusterImage) -> bo
 }
 
 /// Returns the core that owns this broker's replica of a partition.
-pub(super) fn core_of(shard: &Shard, image: &ClusterImage, key: PartitionKey) -> Option<CoreIndex> {
+pub(super) fn core_of(
+    shard: &Shard,
+    image: &ClusterImage,
+    key: PartitionKey,
+) -> Option<ShardIndex> {
     image.topic_by_id(key.0)?.partition(key.1)?.core_on(shard.broker())
 }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use ringlane_batch::PartitionIndex;
 use ringlane_controller::{
-    Broker, BrokerId, ClusterImage, CoreIndex, Endpoint, Partition, PartitionId, ReplicaFault,
+    Broker, BrokerId, ClusterImage, Endpoint, Partition, PartitionId, ReplicaFault, ShardIndex,
     Topic,
 };
 use ringlane_sorted::SortedMap;
@@ -43,7 +43,7 @@ pub(crate) struct Node<'a> {
 }
 
 /// The id of `core` of `broker` as a node of its own.
-pub(crate) fn core_node_id(broker: BrokerId, core: CoreIndex) -> i32 {
+pub(crate) fn core_node_id(broker: BrokerId, core: ShardIndex) -> i32 {
     (i32::from(core.0) + 1) * CORE_STRIDE + broker.0
 }
 

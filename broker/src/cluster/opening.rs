@@ -5,7 +5,7 @@ use std::path::Path;
 use std::rc::Rc;
 
 use ringlane_batch::{LeaderEpoch, PartitionIndex};
-use ringlane_controller::{BrokerId, MetadataLevel};
+use ringlane_controller::BrokerId;
 use ringlane_isr::Doubts;
 use ringlane_reactor::{Queue, join_all};
 use ringlane_sorted::{SortedMap, SortedSet};
@@ -338,7 +338,7 @@ fn wait_for_space(shard: &Shard, missing: &Missing, reason: &str) {
 
 #[cfg(test)]
 mod tests {
-    use ringlane_controller::{CoreIndex, Partition, Replica};
+    use ringlane_controller::{Partition, Replica, ShardIndex};
 
     use super::*;
 
@@ -349,7 +349,7 @@ mod tests {
             leader_epoch: LeaderEpoch(1),
             partition_epoch: 1,
             replicas: [1, 2]
-                .map(|id| Replica { broker: BrokerId(id), core: CoreIndex(0) })
+                .map(|id| Replica { broker: BrokerId(id), core: ShardIndex(0) })
                 .to_vec(),
             isr: isr.iter().map(|id| BrokerId(*id)).collect(),
             elr: Vec::new(),

@@ -3,10 +3,10 @@
 use std::future::ready;
 use std::rc::Rc;
 
+use ringlane_config::cordons;
 use ringlane_controller::{BrokerId, ClusterImage, Topic, TopicDelta};
 use ringlane_sorted::SortedMap;
 
-use crate::config::cordons;
 use crate::partition::PartitionKey;
 use crate::shard::Shard;
 use crate::shard::log_dirs::{Conditions, Places};

@@ -6,12 +6,12 @@ use std::rc::Rc;
 
 pub(crate) use ringlane_admin::topic_creation::{Wish, is_controllers_name, is_legal_name};
 use ringlane_admin::{deleted_topics, replication_defaults};
+use ringlane_config::{DEAD_LETTERS_TOPIC, TopicConfig, tiering};
 use ringlane_controller::{Command, NewTopic, Outcome};
 use tracing::info;
 
 use super::{ControllerUnavailable, Mode, OnFailover};
 use crate::cluster;
-use crate::config::{DEAD_LETTERS_TOPIC, TopicConfig, tiering};
 use crate::coordinator::internal_topic;
 use crate::shard::Shard;
 

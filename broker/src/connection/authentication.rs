@@ -16,6 +16,10 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use exchange::Exchange;
+use framing::{Frame, Reply};
+use outcome::{Failure, Login, Progress};
+use ringlane_acl::Principal;
 use ringlane_reactor::Instant;
 use ringlane_sasl::Mechanism;
 use ringlane_wire::{ApiKey, ErrorCode};
@@ -23,12 +27,8 @@ use ringlane_wire::{ApiKey, ErrorCode};
 use crate::apis::Peer;
 use crate::peers::is_preamble;
 use crate::security::sasl::Listener;
-use crate::security::{Principal, Proof, Session};
+use crate::security::{Proof, Session};
 use crate::shard::Shard;
-
-use exchange::Exchange;
-use framing::{Frame, Reply};
-use outcome::{Failure, Login, Progress};
 
 /// The longest login takes six: two ApiVersions, the handshake, and three Kerberos tokens.
 const FRAMES_BEFORE_LOGIN_MAX: u8 = 10;

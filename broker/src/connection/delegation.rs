@@ -10,6 +10,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use ringlane_acl::Principal;
 use ringlane_reactor::{Part, Queue};
 use ringlane_rest::Identity;
 use ringlane_transport::{Error, Stream};
@@ -21,7 +22,7 @@ use ringlane_wire::{ApiKey, Decode, ErrorCode};
 use super::{Connection, first_inbound, serve_everywhere};
 use crate::apis::{Answer, Peer, Started};
 use crate::peers::authorize_node;
-use crate::security::{Principal, Session};
+use crate::security::Session;
 use crate::shard::{ConnectionPermit, NODE_CLIENT_ID, Shard};
 
 /// The name of a Manage call that only a connection's first request can make. An older release

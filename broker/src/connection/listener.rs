@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
+use ringlane_config::proxies::trusted_proxies;
 use ringlane_reactor::{Listener, Queue, Stream};
 use tracing::warn;
 
@@ -12,7 +13,6 @@ use super::limits::{self, Ticket};
 use super::proxy::{self, Proxied};
 use super::{logins, priority};
 use crate::apis::Peer;
-use crate::config::proxies::trusted_proxies;
 use crate::connection;
 use crate::shard::{ConnectionPermit, Shard};
 

@@ -9,13 +9,13 @@ use std::net::SocketAddr;
 use std::pin::pin;
 use std::time::Duration;
 
+use ringlane_acl::{Operation, Resource};
 use ringlane_reactor::Queue;
 use ringlane_wire::ApiKey;
 
 use super::{Connection, node_addresses, order};
 use crate::apis::Peer;
 use crate::peers::is_preamble;
-use crate::security::{Operation, Resource};
 use crate::shard::Shard;
 
 const NODE: Queue = Queue::Replication;

@@ -87,7 +87,7 @@ pub(super) async fn standing_of_password(shard: &Shard, proof: &PasswordProof) -
     let Some(password) = proof.password.clone() else { return Standing::Replaced };
     let (salt, iterations) = (stored.current.salt.clone(), stored.current.iterations);
     let derive = move || Credential::from_password(hash, password.expose(), &salt, iterations);
-    find(&shard.reactor.compute_if(true, derive).await).unwrap_or(Standing::Replaced)
+    find(&shard.reactor.compute_anyway(derive).await).unwrap_or(Standing::Replaced)
 }
 
 /// The session's own lifetime covers `expiry_at_login_ms`, so only an earlier expiry counts.

@@ -5,11 +5,13 @@ use std::fmt;
 use std::sync::Arc;
 
 use ringlane_batch::TopicId;
+use ringlane_config::{BrokerConfig, GroupSettings, TopicConfig};
 use ringlane_controller::{ClusterImage, MetadataLevel};
+use ringlane_coordinator::group::{
+    Assignor, GroupType, Metadata, Settings, StreamsSettings, Topic,
+};
 
 use super::OFFSETS_TOPIC;
-use crate::config::{BrokerConfig, GroupSettings, TopicConfig};
-use crate::group::{Assignor, GroupType, Metadata, Settings, StreamsSettings, Topic};
 
 struct ImageView {
     image: Arc<ClusterImage>,
@@ -33,7 +35,7 @@ pub(crate) fn group_metadata(
 
 /// Returns the topics that match a pattern, or `None` if it is invalid. Too slow for a shard.
 pub(crate) fn matching_topics(image: &ClusterImage, pattern: &str) -> Option<BTreeSet<String>> {
-    let regex = crate::config::pattern::compile(pattern)?;
+    let regex = ringlane_config::pattern::compile(pattern)?;
     Some(image.topics().map(|it| &it.name).filter(|name| regex.is_match(name)).cloned().collect())
 }
 
@@ -94,12 +96,14 @@ impl Metadata for ImageView {
 
     fn streams_settings(&self, group_id: &str) -> StreamsSettings {
         let group = GroupSettings::of(&self.config, &self.image, group_id);
-        let mut settings = StreamsSettings::default();
-        settings.standby_count = group.streams_num_standby_replicas as usize;
-        settings.rack_tags = group.streams_rack_aware_assignment_tags.0;
-        settings.initial_delay_ms = group.streams_initial_rebalance_delay_ms;
-        settings.task_offset_interval_ms = group.streams_task_offset_interval_ms;
-        settings.acceptable_recovery_lag = group.streams_acceptable_recovery_lag;
+        let settings = StreamsSettings {
+            standby_count: group.streams_num_standby_replicas as usize,
+            rack_tags: group.streams_rack_aware_assignment_tags.0,
+            initial_delay_ms: group.streams_initial_rebalance_delay_ms,
+            task_offset_interval_ms: group.streams_task_offset_interval_ms,
+            acceptable_recovery_lag: group.streams_acceptable_recovery_lag,
+            ..StreamsSettings::default()
+        };
         settings
     }
 

@@ -5,15 +5,15 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use ringlane_batch::{BatchView, EndMarker, LeaderEpoch, Offset};
+use ringlane_config::BrokerConfig;
+use ringlane_coordinator::group::{
+    Answer, AppendError, AppendId, Effects, GroupConfig, Groups, Metadata, Now, Producer, Replay,
+    RequestToken,
+};
 use ringlane_reactor::{ClockSteps, Instant};
 use tracing::warn;
 
 use super::{Append, Coordinators, Job, OFFSETS_TOPIC, StateMachine, Work};
-use crate::config::BrokerConfig;
-use crate::group::{
-    Answer, AppendError, AppendId, Effects, GroupConfig, Groups, Metadata, Now, Producer, Replay,
-    RequestToken,
-};
 
 /// What a batch of records may decompress to.
 pub(super) const BATCH_BYTES_MAX: usize = 100 << 20;

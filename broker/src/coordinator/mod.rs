@@ -16,28 +16,27 @@ use std::ops::RangeInclusive;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
+pub(crate) use group_metadata::{group_metadata, matching_topics};
+pub(crate) use groups::group_config;
 use ringlane_batch::{BatchView, LeaderEpoch, Offset, PartitionIndex, TimestampMs};
 use ringlane_controller::ClusterImage;
+use ringlane_coordinator::group::records::Record;
+use ringlane_coordinator::group::{AppendError, Now, Producer, RequestToken, partition_for};
 use ringlane_reactor::{
     Backoff, ClockSteps, Instant, Meter, Notify, OneshotReceiver, OneshotSender, Queue, Reactor,
     Task, oneshot, race,
 };
 use ringlane_sorted::SortedMap;
 use ringlane_wire::ErrorCode;
-use tracing::{error, info};
-
-use crate::group::records::Record;
-use crate::group::{AppendError, Now, Producer, RequestToken, partition_for};
-use crate::partition::{Partition, PartitionKey};
-
-pub(crate) use group_metadata::{group_metadata, matching_topics};
-pub(crate) use groups::group_config;
 use state_log::StateLog;
 pub(crate) use topics::{
     INTERNAL_TOPICS, InternalTopic, OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC,
     internal_topic,
 };
+use tracing::{error, info};
 pub(crate) use transactions::{TRANSACTION_VERSION, TransactionEffect, transaction_config};
+
+use crate::partition::{Partition, PartitionKey};
 
 /// The first pause before a partition that could not be read is read again, which doubles, and the
 /// longest.

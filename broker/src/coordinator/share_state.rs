@@ -3,6 +3,8 @@
 use std::convert::Infallible;
 
 use ringlane_batch::{BatchView, LeaderEpoch, Offset};
+use ringlane_coordinator::group::records::Record;
+use ringlane_coordinator::group::{AppendError, Now, RequestToken};
 use ringlane_reactor::Instant;
 use ringlane_share::state::{Effects, Response, ShareStates};
 use ringlane_wire::ErrorCode;
@@ -10,8 +12,6 @@ use ringlane_wire::ErrorCode;
 use super::groups::BATCH_BYTES_MAX;
 use super::topics::SHARE_STATE_TOPIC;
 use super::{Append, StateMachine, Work};
-use crate::group::records::Record;
-use crate::group::{AppendError, Now, RequestToken};
 
 impl StateMachine for ShareStates {
     const TOPIC: &'static str = SHARE_STATE_TOPIC;

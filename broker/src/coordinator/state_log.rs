@@ -8,13 +8,13 @@ use ringlane_batch::{
     BatchBuilder, BatchFields, BatchView, Codec, LeaderEpoch, Offset, PartitionIndex,
     ProducerEpoch, ProducerId, Sequence, TimestampMs, batches,
 };
+use ringlane_coordinator::group::records::Record;
+use ringlane_coordinator::group::{AppendError, Producer};
 use ringlane_reactor::Reactor;
 use ringlane_sorted::SortedMap;
 use ringlane_storage::{Origin, TransactionVersion, Verification, VerificationGuard};
 use tracing::warn;
 
-use crate::group::records::Record;
-use crate::group::{AppendError, Producer};
 use crate::partition::{Acks, Partition, PartitionKey, Unacknowledged};
 
 /// How much of the partition one read brings while the state is loaded.

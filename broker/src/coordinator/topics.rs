@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::config::BrokerConfig;
+use ringlane_config::BrokerConfig;
 
 /// The topic that holds groups and their offsets.
 pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";

@@ -1,17 +1,17 @@
 //! What the transaction coordinator's core has to do with its topic, `__transaction_state`.
 
 use ringlane_batch::{BatchView, LeaderEpoch, Offset};
+use ringlane_config::BrokerConfig;
 use ringlane_controller::ClusterImage;
+use ringlane_coordinator::transaction::{
+    Answer, AppendError, AppendId, Effects, Markers, Now, ProducerIdRequest, Replay, RequestToken,
+    TransactionConfig, TransactionVersion, Transactions,
+};
 use ringlane_reactor::{ClockSteps, Instant};
 use tracing::warn;
 
 use super::groups::BATCH_BYTES_MAX;
 use super::{Append, Coordinators, StateMachine, TRANSACTIONS_TOPIC, Work};
-use crate::config::BrokerConfig;
-use crate::transaction::{
-    Answer, AppendError, AppendId, Effects, Markers, Now, ProducerIdRequest, Replay, RequestToken,
-    TransactionConfig, TransactionVersion, Transactions,
-};
 
 /// The feature that says how transactions follow each other (KIP-890).
 pub(crate) const TRANSACTION_VERSION: &str = "transaction.version";

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::rc::Rc;
 
 use ringlane_batch::TopicId;
+use ringlane_config::cordons;
 use ringlane_controller::ClusterImage;
 use ringlane_reactor::join_all;
 use ringlane_sorted::SortedMap;
@@ -21,7 +22,6 @@ use super::disks::missing;
 use super::offline::take_offline;
 use super::recovery::{OpenDirectory, everywhere};
 use super::{drive_speed, journal_size, links, managers};
-use crate::config::cordons;
 use crate::shard::Shard;
 use crate::shard::log_dirs::LogDirs;
 use crate::start_error::{StartError, failed};

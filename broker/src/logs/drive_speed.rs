@@ -5,10 +5,10 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
+use ringlane_config::{DriveSpeed, write_once_config};
 use ringlane_reactor::{Device, DirectFile, OpenOptions, Reactor};
 use ringlane_storage::WriteOnceConfig;
 
-use crate::config::{DriveSpeed, write_once_config};
 use crate::shard::Shard;
 
 /// Below this, the remainder and the file system's own log cost as much as the journal.

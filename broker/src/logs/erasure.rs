@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_config::TopicConfig;
+use ringlane_config::{BrokerConfig, TopicConfig};
 use ringlane_controller::{ClusterImage, deleted_topic_ids};
 use ringlane_reactor::{Instant, join_all};
 use ringlane_storage::{LogManager, SavedCopy, TopicOfCopy, saved_copies};
@@ -20,7 +20,6 @@ use tracing::{info, warn};
 use super::disks::is_in_cluster;
 use super::retention::delete_delay;
 use crate::cluster::{self, clocks};
-use crate::config::BrokerConfig;
 use crate::shard::Shard;
 use crate::shard::tiering::{CACHE_DIRECTORY, cache_directory};
 

@@ -1,9 +1,8 @@
 //! Sizes the journals of a log directory so that they leave most of a small volume to records.
 
+use ringlane_config::{BrokerConfig, TopicConfig};
 use ringlane_controller::ClusterImage;
 use ringlane_storage::journal::JournalConfig;
-
-use crate::config::{BrokerConfig, TopicConfig};
 
 /// All journals of a directory take at most one such part of its volume.
 const VOLUME_ONE_IN: u64 = 8;

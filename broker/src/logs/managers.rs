@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::rc::Rc;
 
+use ringlane_config::BrokerConfig;
 use ringlane_reactor::Queue;
 use ringlane_sorted::SortedMap;
 use ringlane_storage::journal::JournalConfig;
@@ -13,7 +14,6 @@ use ringlane_storage::{
 use super::journal_size;
 use super::offline::watch;
 use super::recovery::FoundDirectory;
-use crate::config::BrokerConfig;
 use crate::shard::Shard;
 
 /// Returns the managers by the index of their directory, and watches each for a failure.

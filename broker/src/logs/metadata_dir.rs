@@ -8,12 +8,12 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 
+use ringlane_config::BrokerConfig;
 use ringlane_controller::{ClusterImage, Controller, DIRECTORY_NAME, Options};
 use ringlane_reactor::{Disk, Reactor};
 use ringlane_storage::{CONTROLLER_DATA_MARKER, LogDirectory};
 use tracing::warn;
 
-use crate::config::BrokerConfig;
 use crate::shard::Shard;
 use crate::start_error::{StartError, failed};
 

@@ -2,7 +2,7 @@
 //! renamed them. They are ignored before any journal is replayed. Otherwise entries could go to the
 //! copy and be missing from the real log. Pure.
 
-pub use ringlane_config::log_claim::{Belongs, Claim, is_missing};
+use ringlane_config::log_claim::{Belongs, Claim};
 use ringlane_controller::ClusterImage;
 use ringlane_storage::{Found, LogKey, PartitionDirectory, partition_directory_name};
 

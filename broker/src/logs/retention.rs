@@ -82,7 +82,7 @@ async fn expired_end(shard: &Shard, partition: &Partition) -> Result<Offset, Sto
 }
 
 /// Returns how long the files of a deleted log stay. As in Kafka, no topic overrides that.
-pub(crate) fn delete_delay(settings: &crate::config::BrokerConfig) -> Duration {
+pub(crate) fn delete_delay(settings: &ringlane_config::BrokerConfig) -> Duration {
     Duration::from_millis(settings.log_segment_delete_delay_ms.unsigned_abs())
 }
 

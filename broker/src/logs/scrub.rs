@@ -75,7 +75,7 @@ pub(crate) async fn run(shard: Rc<Shard>) {
         return;
     };
     let interval = Duration::from_millis(shard.config.scrub_interval_ms.max(0) as u64);
-    let scrubber = Scrubber::new(&shard.reactor, bytes_per_second);
+    let scrubber = Scrubber::new(bytes_per_second);
     let passes = async {
         let mut progress = Progress::load(&shard).await.unwrap_or_default();
         shard.logs.scrub_ended_ms.set(Some(progress.ended_ms));

@@ -3,13 +3,13 @@
 use std::rc::Rc;
 
 use ringlane_batch::{EndMarker, PartitionIndex, TimestampMs};
+use ringlane_coordinator::group::Effects;
 use ringlane_mirror::Access;
 use ringlane_reactor::ShardId;
 use ringlane_storage::{AppendError, Origin};
 use ringlane_wire::ErrorCode;
 
 use super::Marker;
-use crate::group::Effects;
 use crate::partition::{Acks, Partition, PartitionKey, Unacknowledged};
 use crate::shard::clock::Bias;
 use crate::shard::{Reply, Shard};

@@ -7,6 +7,7 @@ use std::rc::{Rc, Weak};
 
 use ringlane_batch::PartitionIndex;
 use ringlane_controller::BrokerId;
+use ringlane_coordinator::transaction::Partitions;
 use ringlane_reactor::{OneshotSender, Queue, oneshot};
 use ringlane_sorted::SortedMap;
 use ringlane_storage::TransactionVersion;
@@ -17,7 +18,6 @@ use ringlane_wire::messages::write_txn_markers::{
 use super::{Marker, is_final};
 use crate::peers;
 use crate::shard::{InterBrokerClient, Shard};
-use crate::transaction::Partitions;
 
 /// The first version of WriteTxnMarkers that carries the transaction version.
 const VERSION: i16 = 2;

@@ -8,13 +8,15 @@ use std::time::Duration;
 
 use ringlane_batch::PartitionIndex;
 use ringlane_controller::{BrokerId, ClusterImage};
+use ringlane_coordinator::transaction::{
+    self, Markers, MarkersId, Partitions, TransactionResult, Transactions,
+};
 use ringlane_reactor::{Backoff, Queue, race};
 use ringlane_sorted::SortedMap;
 use ringlane_storage::TransactionVersion;
 
 use super::{Channels, Marker, is_final, submit};
 use crate::coordinator::Coordinator;
-use crate::transaction::{self, Markers, MarkersId, Partitions, TransactionResult, Transactions};
 
 /// The backoff between attempts at the same leader, which doubles.
 const BACKOFF_MIN: Duration = Duration::from_millis(20);

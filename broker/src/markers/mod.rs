@@ -11,14 +11,12 @@ mod channel;
 mod delivery;
 pub(crate) mod effects;
 
-use ringlane_storage::TransactionVersion;
-use ringlane_wire::ErrorCode;
-
-use crate::group::Producer;
-
 pub(crate) use append::submit;
 pub(crate) use channel::Channels;
 pub(crate) use delivery::deliver;
+use ringlane_coordinator::group::Producer;
+use ringlane_storage::TransactionVersion;
+use ringlane_wire::ErrorCode;
 
 /// The end of a producer's transaction.
 #[derive(Clone, Copy)]

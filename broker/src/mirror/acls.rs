@@ -3,12 +3,12 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use ringlane_acl::{Acl, Operation, PatternType, Permission, ResourceType};
 use ringlane_controller::{Extension, Outcome};
 use ringlane_mirror::AclChange;
 use ringlane_wire::ErrorCode;
 
 use crate::cluster::{self, ControllerUnavailable};
-use crate::security::{Acl, Operation, PatternType, Permission, ResourceType};
 use crate::shard::Shard;
 
 /// How long a change waits for room in the audit log's queue. A revocation must not wait for ever.

@@ -9,8 +9,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ringlane_acl::Acl;
 use ringlane_admin::replication_defaults;
 use ringlane_client::manage::{self, Call};
+use ringlane_config::{GroupSettings, TopicConfig};
 use ringlane_controller::{BrokerId, ClusterImage, Command, Extension, Outcome, RecordChange};
 use ringlane_mirror::{
     AclChange, Envelope, Error, Host, Key, LocalFuture, Replica, Reply, Service, Settled,
@@ -20,12 +22,9 @@ use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::ManageRequest;
 
 use crate::cluster::{self, ControllerUnavailable, remote_heads, topic_creation};
-use crate::config::{GroupSettings, TopicConfig};
 use crate::coordinator::{OFFSETS_TOPIC, partition_of};
-use crate::peers;
-use crate::security::Acl;
 use crate::shard::{InterBrokerClient, Shard, detach};
-use crate::tiering;
+use crate::{peers, tiering};
 
 type Result<T> = std::result::Result<T, Error>;
 

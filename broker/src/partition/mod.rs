@@ -22,7 +22,9 @@ use bytes::Bytes;
 use ringlane_batch::{
     HighWatermark, LastStableOffset, LeaderEpoch, Offset, PartitionIndex, Sequence, TopicId,
 };
+use ringlane_config::TopicConfig;
 use ringlane_controller::BrokerId;
+use ringlane_coordinator::group::Producer;
 use ringlane_isr::{CommitRule, Doubts, Replicas};
 use ringlane_mirror::Access;
 use ringlane_reactor::{Instant, Notified, Notify, Reactor};
@@ -30,9 +32,6 @@ use ringlane_storage::{
     AcknowledgeableListener, AppendError, Appended, BatchBuffer, Log, LogConfig, Origin,
     ProducerAges, StorageError, TransactionVersion, Verification,
 };
-
-use crate::config::TopicConfig;
-use crate::group::Producer;
 
 mod append_gate;
 mod full_disks;

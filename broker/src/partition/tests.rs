@@ -4,8 +4,9 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 
 use ringlane_batch::{BatchBuilder, BatchFields, Codec, TimestampMs};
+use ringlane_config::BrokerConfig;
 use ringlane_controller::{
-    BrokerId, BrokerRegistration, ClusterImage, Command, CoreIndex, Replica, apply,
+    BrokerId, BrokerRegistration, ClusterImage, Command, Replica, ShardIndex, apply,
 };
 use ringlane_isr::{Ack, Divergence, LogSummary, Subscriber};
 use ringlane_reactor::sim::{Options, Simulation};
@@ -13,7 +14,6 @@ use ringlane_reactor::{Queue, Reactor};
 use ringlane_storage::{LogManager, LogManagerConfig, Recovered};
 
 use super::*;
-use crate::config::BrokerConfig;
 
 pub(crate) fn run<F: Future<Output = ()> + 'static>(story: impl FnOnce(Reactor) -> F + 'static) {
     let mut simulation = Simulation::new(Options::seed(1));
@@ -140,7 +140,7 @@ fn a_broker_that_is_being_stopped_has_no_failed_disk() {
 
 /// A partition that broker 0 leads, with so many replicas, of which the first are in sync.
 pub(crate) fn state(replicas: i32, in_sync: i32) -> ringlane_controller::Partition {
-    let replica = |id| Replica { broker: BrokerId(id), core: CoreIndex(0) };
+    let replica = |id| Replica { broker: BrokerId(id), core: ShardIndex(0) };
     ringlane_controller::Partition {
         leader: Some(BrokerId(0)),
         leader_epoch: LeaderEpoch(0),

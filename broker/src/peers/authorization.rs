@@ -5,9 +5,11 @@
 
 use std::rc::Rc;
 
-use crate::config::BrokerConfig;
+use ringlane_acl::{Decision, Operation, Resource};
+use ringlane_config::BrokerConfig;
+
+use crate::security::Session;
 use crate::security::audit::Origin;
-use crate::security::{Decision, Operation, Resource, Session};
 use crate::shard::{CONTROLLER_SHARD, Shard};
 
 /// Checks the session of a connection that begins the inter-broker handshake.

@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use ringlane_controller::{BrokerId, CoreIndex, Lane};
+use ringlane_controller::{BrokerId, Lane, ShardIndex};
 
 /// Where a Kafka request has its API key. No API has this one.
 const MAGIC: [u8; 2] = *b"\x7fR";
@@ -20,7 +20,7 @@ pub(crate) enum Purpose {
     /// Messages of the controllers.
     Controller(Lane),
     /// A follower's shard copies partitions from a core of this broker.
-    Replication(CoreIndex),
+    Replication(ShardIndex),
     /// The peer wants to notice when this process ends.
     Probe,
     /// The peer asks whether this broker, too, is refused by another.
@@ -52,7 +52,7 @@ impl Purpose {
             0 => Self::Controller(Lane::Log),
             1 => Self::Controller(Lane::Control),
             2 => Self::Controller(Lane::Snapshot),
-            3 => Self::Replication(CoreIndex(u16::from_be_bytes([high, low]))),
+            3 => Self::Replication(ShardIndex(u16::from_be_bytes([high, low]))),
             4 => Self::Probe,
             5 => Self::Witness,
             6 => Self::Callback(Lane::Log),

@@ -3,8 +3,9 @@
 
 use std::rc::Rc;
 
+use ringlane_config::BrokerConfig;
+
 use super::hello::Purpose;
-use crate::config::BrokerConfig;
 use crate::security::Session;
 use crate::shard::{CONTROLLER_SHARD, Shard};
 

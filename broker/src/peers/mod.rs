@@ -27,10 +27,6 @@ mod voters;
 mod watch;
 mod witness;
 
-use ringlane_controller::{ClusterImage, CoreIndex, Endpoint};
-
-use crate::config::BrokerConfig;
-
 pub(crate) use authorization::{authorize_node, node_revoked};
 pub(crate) use callback::{NodeLinks, call_back};
 pub(crate) use handshake::{accept, connect, is_rejection, try_controller};
@@ -38,6 +34,8 @@ pub(crate) use hello::{Purpose, is_preamble};
 pub(crate) use link::Link;
 pub(crate) use listeners::declared_listener;
 pub(crate) use names::learn_addresses;
+use ringlane_config::BrokerConfig;
+use ringlane_controller::{ClusterImage, Endpoint, ShardIndex};
 pub(crate) use transport::{Links, serve_controller};
 pub(crate) use voters::watch_voters;
 pub(crate) use watch::{check, note_silence, watch};
@@ -48,7 +46,7 @@ pub(crate) fn endpoint<'a>(
     image: &'a ClusterImage,
     config: &BrokerConfig,
     broker: ringlane_controller::BrokerId,
-    core: Option<CoreIndex>,
+    core: Option<ShardIndex>,
 ) -> Option<&'a Endpoint> {
     let listener = config.inter_broker_listener();
     let broker = image.broker(broker)?;

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ringlane_controller::{BrokerId, CallError, CoreIndex, Endpoint, Lane};
+use ringlane_controller::{BrokerId, CallError, Endpoint, Lane, ShardIndex};
 use ringlane_reactor::sim::{HostId, Options, Simulation};
 use ringlane_reactor::{AddressReservation, Queue, Reactor};
 
@@ -21,7 +21,7 @@ const PURPOSES: [Purpose; 6] = [
     Purpose::Controller(Lane::Log),
     Purpose::Controller(Lane::Control),
     Purpose::Controller(Lane::Snapshot),
-    Purpose::Replication(CoreIndex(300)),
+    Purpose::Replication(ShardIndex(300)),
     Purpose::Probe,
     Purpose::Witness,
 ];

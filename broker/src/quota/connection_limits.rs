@@ -3,12 +3,12 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
+use ringlane_config::connections::{MAX_CONNECTIONS, MAX_CREATION_RATE};
+use ringlane_config::{AddressOverrides, BrokerConfig, ListenerLimits};
 use ringlane_reactor::{Instant, ShardId};
 use ringlane_sorted::SortedMap;
 
 use super::{Account, Allowance, Mutations, Windows};
-use crate::config::connections::{MAX_CONNECTIONS, MAX_CREATION_RATE};
-use crate::config::{AddressOverrides, BrokerConfig, ListenerLimits};
 
 /// A connection that would wait longer is closed: its client gives up after about this time.
 const DELAY_MAX: Duration = Duration::from_secs(10);

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use ringlane_config::stored_names;
+
 use super::{QuotaEntity, QuotaKind, QuotaName, Quotas};
-use crate::config::stored_names;
 
 const KIND: &str = "ringlane.client.quota";
 

@@ -7,14 +7,15 @@
 
 use std::rc::Rc;
 
+use ringlane_acl::{Decision, Operation, Principal, Resource};
+use ringlane_config::schemas;
 use ringlane_registry::subject::{self, DEFAULT_CONTEXT};
 use ringlane_registry::{Access, Action, Caller};
 use ringlane_wire::ErrorCode;
 use serde_json::Value;
 
-use crate::config::schemas;
+use crate::security::Session;
 use crate::security::audit::Origin;
-use crate::security::{Decision, Operation, Principal, Resource, Session};
 use crate::shard::Shard;
 
 const API: &str = "SchemaRegistry";

@@ -9,12 +9,11 @@ pub(crate) mod validation;
 
 use std::rc::Rc;
 
+pub(crate) use access::ShardAccess;
 use ringlane_reactor::{Queue, race};
 use ringlane_registry::Store;
 
 use crate::shard::Shard;
-
-pub(crate) use access::ShardAccess;
 
 /// Returns this broker's copy of the registry, and starts to load it at the first call. Call it on
 /// the controller's shard.
@@ -37,9 +36,8 @@ pub(crate) fn store(shard: &Rc<Shard>) -> Rc<Store> {
 
 #[cfg(test)]
 mod tests {
+    use ringlane_config::{BrokerConfig, schemas};
     use ringlane_registry::{Level, subject};
-
-    use crate::config::{BrokerConfig, schemas};
 
     #[test]
     fn the_settings_accept_what_the_registry_accepts() {

@@ -8,6 +8,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_batch::PartitionIndex;
+use ringlane_config::schemas::{PROTECTED, is_registrys};
 use ringlane_controller::{
     ClusterImage, Command, ConfigAlteration, ConfigChange, ConfigResource, Outcome, Topic,
 };
@@ -16,7 +17,6 @@ use ringlane_registry::log::{Appended, BATCH_BYTES_MAX};
 
 use crate::cluster::topic_creation::{self, Wish};
 use crate::cluster::{self, Mode};
-use crate::config::schemas::{PROTECTED, is_registrys};
 use crate::shard::Shard;
 
 /// With any other value of these, schemas could be lost.

@@ -7,13 +7,13 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_batch::{BatchView, Record, RecordError, Rejected};
+use ringlane_config::TopicConfig;
+use ringlane_config::schemas::{self, SubjectStrategy};
 use ringlane_registry::Guid;
 use ringlane_registry::subject::DEFAULT_CONTEXT;
 use ringlane_schemas::framing::{self, KEY_HEADER, SchemaId, VALUE_HEADER};
 use ringlane_sorted::SortedMap;
 
-use crate::config::TopicConfig;
-use crate::config::schemas::{self, SubjectStrategy};
 use crate::partition::Partition;
 use crate::shard::{CONTROLLER_SHARD, Shard};
 

@@ -5,9 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_balancer::health::{Cause, Unserved};
-use ringlane_controller::{
-    BrokerId, ClusterImage, Extension, MetadataLevel, PartitionId, ReplicaFault,
-};
+use ringlane_controller::{BrokerId, ClusterImage, Extension, PartitionId, ReplicaFault};
 use ringlane_isr::{Confirmation, FOLLOWER_WAIT, UnseenLog, View, began_after_crash};
 use ringlane_reactor::Instant;
 use tracing::warn;

@@ -12,7 +12,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_batch::LeaderEpoch;
-use ringlane_controller::CoreIndex;
+use ringlane_controller::ShardIndex;
 use ringlane_controller::{BrokerId, Partition as PartitionState};
 use ringlane_reactor::{Backoff, Either, Queue, race};
 use ringlane_sorted::SortedSet;
@@ -62,7 +62,7 @@ fn source_of(shard: &Shard, partition: &Partition) -> Option<(Source, LeaderEpoc
     let (leader, image) = (partition.followed()?, shard.image.borrow());
     let state = image.topic_by_id(partition.key.0)?.partition(partition.key.1)?;
     // One that was moved away waits for its removal, even if it has returned on another core.
-    let is_here = state.core_on(shard.broker()) == Some(CoreIndex(shard.reactor.shard().0));
+    let is_here = state.core_on(shard.broker()) == Some(ShardIndex(shard.reactor.shard().0));
     let core = state.core_on(leader).filter(|_| is_here && image.is_live(leader))?;
     Some(((leader, core), partition.leader_epoch()))
 }

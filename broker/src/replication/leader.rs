@@ -13,7 +13,7 @@ mod turns;
 use std::rc::Rc;
 
 use ringlane_batch::Offset;
-use ringlane_controller::{BrokerId, CoreIndex, MetadataLevel};
+use ringlane_controller::{BrokerId, ShardIndex};
 use ringlane_isr::{Divergence, LogSummary, Subscriber};
 use ringlane_reactor::{ShardId, oneshot, race};
 use tracing::warn;
@@ -29,7 +29,7 @@ use feed::{Feed, State, Subscription};
 use flow::Flow;
 
 /// Serves a follower's connection on `core`, until it ends or this future is dropped.
-pub(crate) async fn serve(shard: Rc<Shard>, core: CoreIndex, link: Link) {
+pub(crate) async fn serve(shard: Rc<Shard>, core: ShardIndex, link: Link) {
     let owner = ShardId(core.0);
     if owner == shard.reactor.shard() {
         return serve_here(&shard, &link).await;
@@ -147,7 +147,7 @@ impl Feed {
                 return Err(Cause::LeaderLostRecords);
             }
         };
-        let mut align = response(shard, &partition, truncate_to);
+        let mut align = response(&partition, truncate_to);
         match cause {
             Some(cause) => cause.emit_for(header.key),
             None => {
@@ -200,7 +200,7 @@ impl Feed {
 }
 
 /// Returns the response to a subscription whose log must be truncated to `to`, or emptied.
-fn response(shard: &Shard, partition: &Partition, to: Option<Offset>) -> Align {
+fn response(partition: &Partition, to: Option<Offset>) -> Align {
     let log = &partition.log;
     let is_compacted = log.config().compaction.is_some() || log.required_end() > Offset::ZERO;
     let source = is_compacted.then(|| partition.as_copy_source());

@@ -2,7 +2,7 @@
 //! looks like a crash, so only a follower's log can reveal it.
 
 use ringlane_batch::{LeaderEpoch, Offset};
-use ringlane_controller::{BrokerId, ClusterImage, LeaderTransfer, MetadataLevel, PartitionId};
+use ringlane_controller::{BrokerId, ClusterImage, LeaderTransfer, PartitionId};
 use ringlane_isr::{LogSummary, Subscriber, UnseenLog, common_end};
 use tracing::{error, info};
 

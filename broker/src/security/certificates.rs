@@ -1,9 +1,8 @@
 //! The principal of a client certificate.
 
+use ringlane_acl::Principal;
+use ringlane_config::BrokerConfig;
 use ringlane_transport::TlsContext;
-
-use super::Principal;
-use crate::config::BrokerConfig;
 
 /// Why a verified certificate has no principal.
 #[derive(Debug, thiserror::Error)]

@@ -4,9 +4,8 @@
 //! An empty `authorizer.class.name` says that the operator wants a node without an authorizer. It
 //! is exempt, which lets a cluster turn authorization off one node at a time.
 
+use ringlane_config::BrokerConfig;
 use ringlane_controller::{BrokerId, ClusterImage, RecordKind};
-
-use crate::config::BrokerConfig;
 
 /// A setting in the registration of such a broker. Releases up to 0.9.0 declare nothing.
 const OMITTED: &str = "ringlane.authorizer.omitted";

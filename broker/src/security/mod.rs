@@ -12,8 +12,4 @@ mod session;
 pub(crate) use audit::Audit;
 pub(crate) use authorizer::Authorizer;
 pub(crate) use proof::{PasswordProof, Proof};
-pub use ringlane_acl::{
-    Acl, AclFilter, AclIndex, Decision, InvalidAcl, Operation, Operations, PatternFilter,
-    PatternType, Permission, Policy, Principal, Resource, ResourceType, Subject, WILDCARD,
-};
 pub(crate) use session::Session;

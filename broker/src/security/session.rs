@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::rc::Rc;
 
-use super::Principal;
+use ringlane_acl::Principal;
 
 /// The identity of a connection. A login replaces it; a request keeps the one that it began with.
 #[derive(Clone, Debug)]

@@ -5,11 +5,11 @@ use std::cmp::Reverse;
 use std::future::ready;
 use std::rc::Rc;
 
+use ringlane_coordinator::group::{GroupSummary, Groups};
 use ringlane_reactor::ShardId;
 use ringlane_sorted::SortedMap;
 
 use super::metrics_endpoint::{Family, Page};
-use crate::group::{GroupSummary, Groups};
 use crate::shard::Shard;
 
 /// One call to the shards copies about so many offsets.

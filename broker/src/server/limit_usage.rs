@@ -4,12 +4,12 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use ringlane_config::BrokerConfig;
+use ringlane_coordinator::group::GroupType;
 use tracing::warn;
 
 use super::metrics_endpoint::{Family, Page};
-use crate::config::BrokerConfig;
 use crate::coordinator::{Coordinators, StateMachine};
-use crate::group::GroupType;
 use crate::shard::Shard;
 
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(5);

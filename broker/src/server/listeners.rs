@@ -1,11 +1,11 @@
 //! The addresses of a broker's listeners, and when its shards accept connections on them.
 
-use std::future::{pending, ready};
+use std::future::ready;
 use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use ringlane_controller::{CoreEndpoint, CoreIndex, Endpoint};
+use ringlane_controller::{CoreEndpoint, Endpoint, ShardIndex};
 use ringlane_reactor::{AddressReservation, race};
 use tracing::info;
 
@@ -48,7 +48,7 @@ impl ListenerAddresses {
     }
 
     pub(super) fn core_endpoints(&self) -> impl Iterator<Item = CoreEndpoint> {
-        let cores = (0..).map(CoreIndex).zip(&self.cores);
+        let cores = (0..).map(ShardIndex).zip(&self.cores);
         cores.map(|(core, address)| CoreEndpoint {
             core,
             endpoint: self.endpoint(address.address().port()),

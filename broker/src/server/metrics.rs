@@ -6,6 +6,8 @@ use std::sync::Arc;
 
 use ringlane_balancer::health::{fault_of, out_of_sync};
 use ringlane_client::health::FaultKind;
+use ringlane_client_metrics::Value;
+use ringlane_config::http;
 use ringlane_controller::{BrokerId, BrokerMode, ClusterImage, MetadataLevel, ReplicaFault};
 use ringlane_http::Request;
 use ringlane_reactor::{LocalFuture, Queue, Stalls, Task};
@@ -23,9 +25,7 @@ use super::{
     transaction_metrics,
 };
 use crate::balancing;
-use crate::client_metrics::Value;
 use crate::cluster::liveness::health;
-use crate::config::http;
 use crate::shard::metrics::Requests;
 use crate::shard::{Health, Shard};
 

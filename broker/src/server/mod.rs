@@ -8,6 +8,8 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use ringlane_config::BrokerConfig;
+use ringlane_config::loggers::LogFilter;
 use ringlane_controller::Endpoint;
 use ringlane_reactor::{Either, Queue, Reactor, race};
 use ringlane_transport::Dialer;
@@ -15,8 +17,6 @@ use tracing::info;
 
 use crate::apis::local::call_locally;
 use crate::cluster::credentials;
-use crate::config::BrokerConfig;
-use crate::loggers::LogFilter;
 use crate::logs::metadata_dir;
 use crate::peers::{Links, is_rejection};
 use crate::shard::descriptors::Descriptors;
@@ -52,13 +52,12 @@ mod tls_metrics;
 mod transaction_metrics;
 mod transport;
 
-pub use crate::start_error::StartError;
-
 pub use listeners::ListenerAddresses;
 pub use preflight::{Prospect, check_startup};
+use tasks::Stop;
 pub use transport::check_security;
 
-use tasks::Stop;
+pub use crate::start_error::StartError;
 
 /// A broker that is about to run: what its shards share before they start.
 #[derive(Clone)]

@@ -6,8 +6,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ringlane_coordinator::group::{Groups, LogStarts};
+
 use crate::apis::share::log_bounds;
-use crate::group::{Groups, LogStarts};
 use crate::shard::Shard;
 
 /// Runs on each shard.

@@ -4,13 +4,13 @@ use std::future::ready;
 use std::io;
 use std::path::Path;
 
+use ringlane_config::{BrokerConfig, cordons};
 use ringlane_controller::{BrokerId, Endpoint, Quorum};
 use ringlane_reactor::{LocalFuture, Reactor, join_all};
 use ringlane_storage::LogDirectory;
 use tracing::warn;
 
 use super::{services, transport};
-use crate::config::{BrokerConfig, cordons};
 use crate::logs::metadata_dir;
 use crate::peers::{is_rejection, try_controller};
 use crate::start_error::{StartError, failed};

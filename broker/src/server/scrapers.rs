@@ -8,6 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ringlane_acl::{Operation, Principal, Resource};
 use ringlane_client::manage;
 use ringlane_http::{Peer, Request};
 use ringlane_registry::WhoAmI;
@@ -15,7 +16,7 @@ use ringlane_service::Sessions;
 
 use super::metrics_endpoint::Names;
 use super::{ListenerAddresses, services};
-use crate::security::{Operation, Principal, Resource, Session};
+use crate::security::Session;
 use crate::shard::Shard;
 
 /// Leaves most of a scrape's 10 seconds for the page.

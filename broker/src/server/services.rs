@@ -12,7 +12,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub(super) use rest::stop as stop_rest;
 use ringlane_client::ClientConfig;
+use ringlane_config::BrokerConfig;
+use ringlane_config::http::{HttpListener, TLS_LISTENER, second_address};
 use ringlane_console::Console;
 use ringlane_http::ServerConfig;
 use ringlane_reactor::{AddressReservation, Listener, Queue, Task, race};
@@ -22,15 +25,11 @@ use tracing::{info, warn};
 
 use super::listeners::join_address;
 use super::{ListenerAddresses, transport};
-use crate::config::BrokerConfig;
-use crate::config::http::{HttpListener, TLS_LISTENER, second_address};
 use crate::connection::limits::{self, Ticket};
 use crate::registry::{self, ShardAccess};
 use crate::security::sasl::users;
 use crate::shard::Shard;
 use crate::start_error::{StartError, failed};
-
-pub(super) use rest::stop as stop_rest;
 
 /// A load balancer must close an idle connection first, or it may send a request into one that is
 /// closing. Most keep one for 60 s.
@@ -279,9 +278,11 @@ impl Service {
     }
 
     fn server_config(&self) -> ServerConfig {
-        let mut config = ServerConfig::default();
-        config.keep_alive_timeout = Some(KEEP_ALIVE_TIMEOUT);
-        config.tls = self.shard.transport.acceptor(TLS_LISTENER).filter(|_| self.at.has_tls);
+        let mut config = ServerConfig {
+            keep_alive_timeout: Some(KEEP_ALIVE_TIMEOUT),
+            tls: self.shard.transport.acceptor(TLS_LISTENER).filter(|_| self.at.has_tls),
+            ..ServerConfig::default()
+        };
         let shard = self.shard.clone();
         config.admission = Some(Rc::new(move |peer| {
             let shard = shard.clone();

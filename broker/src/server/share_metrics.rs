@@ -3,13 +3,13 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use ringlane_coordinator::group::GroupType;
 use ringlane_share::partition::Backlog;
 use ringlane_share::state::{StateKey, UNRESOLVED};
 use ringlane_sorted::SortedSet;
 
 use super::group_metrics::RankedGroup;
 use super::metrics_endpoint::{Family, Page};
-use crate::group::GroupType;
 use crate::shard::Shard;
 
 type Row = (Family, StateKey, i64);

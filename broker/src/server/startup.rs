@@ -13,7 +13,7 @@ use ringlane_controller::{
     AFTER_CRASH, AFTER_STOP, BEGAN, BrokerRegistration, Command, CommandError, Controller,
     ControllerError, MIN_IN_SYNC_UNSET, Member, Options, Outcome, PartitionId, Quorum,
 };
-use ringlane_reactor::{Either, Reactor, race};
+use ringlane_reactor::Reactor;
 use ringlane_storage::{LogDirectory, release_reserve_if_full};
 use tracing::warn;
 

@@ -1,10 +1,9 @@
 //! How shards share broker-wide limits.
 
+use ringlane_config::{BrokerConfig, default_request_memory};
 use ringlane_reactor::{AddressBook, SharedPool};
 use ringlane_remote::TieringPools;
 use ringlane_storage::CleanerConfig;
-
-use crate::config::{BrokerConfig, default_request_memory};
 
 /// What compaction reads and writes at once, at least: 0 is a setting.
 const IO_BUFFER_BYTES_MIN: u64 = 1024;

@@ -31,55 +31,53 @@ use std::cell::OnceCell;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use bytes::Bytes;
-use ringlane_controller::{BrokerId, ClusterImage, Controller, Topic};
-use ringlane_reactor::{LocalFuture, Reactor, ShardId};
-use ringlane_storage::Cleaner;
-
-use crate::config::{BrokerConfig, TopicConfig};
-use crate::coordinator::Coordinators;
-use crate::group::Groups;
-use crate::loggers::LogFilter;
-use crate::partition::Partition;
-use crate::security::sasl::Sasl;
-use crate::security::{Audit, Authorizer};
-
-use clients::ClientsState;
-use cluster::ClusterState;
-use descriptors::Descriptors;
-use lifecycle::Lifecycle;
-use logs::LogsState;
-use metrics::Metrics;
-pub(crate) use partitions::{Partitions, Retry};
-use published::Published;
-use replication::ReplicationState;
-use router::Router;
-use settings::Settings;
-use share::ShareState;
-use tiering::TieringState;
-use transactions::TransactionsState;
-use transport::Transport;
-
 pub(crate) use append_order::Turn;
+use bytes::Bytes;
+use clients::ClientsState;
 pub(crate) use clients::connections::{ConnectionPermit, NODE_CLIENT_ID};
 pub(crate) use clients::fetch_sessions::{
     AskedPartition, Basis, DetachedSession, FetchKind, Plan, Route, SessionUse,
 };
 pub(crate) use clients::quotas::home_of;
 pub(crate) use clients::refused_producers::Predecessor;
+use cluster::ClusterState;
 pub(crate) use cluster::client::InterBrokerClient;
 pub(crate) use cluster::liveness::{Liveness, MetadataFault};
 pub(crate) use cluster::{clock, peer};
+use descriptors::Descriptors;
+use lifecycle::Lifecycle;
 pub(crate) use limits::{Pools, cleaner_config};
+use logs::LogsState;
 pub(crate) use logs::disks::Health;
 pub(crate) use logs::handovers::Departing;
 pub(crate) use logs::hangs::DiskState;
 pub(crate) use logs::high_watermarks::HighWatermarks;
 pub(crate) use logs::relocations::{Move, RequestedMove};
+use metrics::Metrics;
+pub(crate) use partitions::{Partitions, Retry};
+use published::Published;
+use replication::ReplicationState;
 pub(crate) use replies::Reply;
+use ringlane_config::loggers::LogFilter;
+use ringlane_config::{BrokerConfig, TopicConfig};
+use ringlane_controller::{BrokerId, ClusterImage, Controller, Topic};
+use ringlane_coordinator::group::Groups;
+use ringlane_reactor::{LocalFuture, Reactor, ShardId};
+use ringlane_storage::Cleaner;
+use router::Router;
 pub(crate) use router::{Forwarded, Meshes, detach, run_jobs};
+use settings::Settings;
+use share::ShareState;
+use tiering::TieringState;
+use transactions::TransactionsState;
 pub(crate) use transactions::joins::WaitingJoin;
+use transport::Transport;
 pub(crate) use transport::{CallbackRoute, CallingProcess, TlsStatus};
+
+use crate::coordinator::Coordinators;
+use crate::partition::Partition;
+use crate::security::sasl::Sasl;
+use crate::security::{Audit, Authorizer};
 
 /// The shard that runs the controller and speaks for the broker.
 pub(crate) const CONTROLLER_SHARD: ShardId = ShardId(0);

@@ -3,11 +3,10 @@
 use std::cell::RefCell;
 use std::sync::Arc;
 
+use ringlane_config::alterable::Alterable;
+use ringlane_config::{BrokerConfig, stored_names};
 use ringlane_controller::{BrokerId, ClusterImage};
 use tracing::warn;
-
-use crate::config::alterable::Alterable;
-use crate::config::{BrokerConfig, stored_names};
 
 /// A shard acts on its current and on its settled image, whose settings may differ.
 const CACHED_MAX: usize = 2;

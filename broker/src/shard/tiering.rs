@@ -7,6 +7,7 @@ use std::rc::Rc;
 
 use ringlane_batch::{PartitionIndex, TopicId};
 use ringlane_client::remote::TakeOverReport;
+use ringlane_config::{BrokerConfig, store_config};
 use ringlane_controller::{ClusterImage, Command, LeaderRecord, NewTopic, RecordKind, RecordValue};
 use ringlane_reactor::{Instant, OneshotSender, Reactor, Task};
 use ringlane_remote::catalog::{Progress, StoredTopic};
@@ -15,7 +16,6 @@ use ringlane_remote::{Cache, CacheConfig, Error, Store, TieringPools};
 use ringlane_sorted::SortedMap;
 
 use super::cluster::client::InterBrokerClient;
-use crate::config::{BrokerConfig, store_config};
 use crate::partition::PartitionKey;
 
 /// No partition's directory can have this name.
@@ -73,10 +73,12 @@ impl TieringState {
     pub(super) fn new(reactor: &Reactor, config: &BrokerConfig, pools: TieringPools) -> Self {
         let store = config.remote_log_storage_system_enable.then(|| store_config(config));
         let cache = store.flatten().map(|store| {
-            let mut cache = CacheConfig::default();
-            cache.directory = cache_directory(config);
-            cache.disk_bytes_max = config.remote_cache_bytes as u64;
-            cache.memory_bytes_max = config.remote_memory_bytes.try_into().ok();
+            let cache = CacheConfig {
+                directory: cache_directory(config),
+                disk_bytes_max: config.remote_cache_bytes as u64,
+                memory_bytes_max: config.remote_memory_bytes.try_into().ok(),
+                ..CacheConfig::default()
+            };
             Cache::sharing(&Store::new(reactor, store), cache, pools.clone())
         });
         Self { cache, pools, ..Self::default() }

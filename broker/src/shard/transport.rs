@@ -4,13 +4,13 @@ use std::cell::{Cell, RefCell};
 use std::io;
 use std::rc::Rc;
 
+use ringlane_config::BrokerConfig;
 use ringlane_controller::Lane;
 use ringlane_reactor::{AddressBook, ShardId};
 use ringlane_sorted::SortedMap;
 use ringlane_transport::{Acceptor, Dialer, TlsContext};
 
 use super::clients::connections::NODE_CLIENT_ID;
-use crate::config::BrokerConfig;
 
 #[derive(Default)]
 pub(crate) struct Transport {

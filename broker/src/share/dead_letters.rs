@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_batch::{Offset, TimestampMs, batches};
+use ringlane_config::DEAD_LETTERS_TOPIC;
 use ringlane_reactor::{Backoff, race};
 use ringlane_share::dead_letter::{DeadLetters, Envelope, GivenUp};
 use ringlane_share::partition::{DEAD_RANGES_MAX, SharePartition};
@@ -15,7 +16,6 @@ use tracing::{info, warn};
 use super::acquire::{self, DOWNLOAD_PAUSE, READ_BYTES_MAX};
 use super::destination::{DeadLetterError, Destination};
 use crate::cluster::features;
-use crate::config::DEAD_LETTERS_TOPIC;
 use crate::partition::Partition;
 use crate::shard::Shard;
 use crate::shard::share::{ShareQueue, ShareSettings};

@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use ringlane_admin::replication_defaults::proposed_factor;
 use ringlane_batch::{BatchError, PartitionIndex};
+use ringlane_config::{DEAD_LETTERS_TOPIC, TopicConfig};
 use ringlane_controller::{BrokerId, Topic};
 use ringlane_storage::ReadError;
 use ringlane_wire::ErrorCode;
@@ -17,7 +18,6 @@ use ringlane_wire::messages::produce::{
 
 use crate::cluster::Mode;
 use crate::cluster::topic_creation::{self, Wish};
-use crate::config::{DEAD_LETTERS_TOPIC, TopicConfig};
 use crate::peers;
 use crate::shard::{NODE_CLIENT_ID, Shard};
 

@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_batch::{Offset, PartitionIndex, TopicId};
-use ringlane_controller::{BrokerId, CoreIndex};
+use ringlane_controller::{BrokerId, ShardIndex};
 use ringlane_reactor::{Backoff, Either, ShardId, join_all, race};
 use ringlane_share::state::{Operation, Response, State, StateKey};
 use ringlane_wire::ErrorCode;
@@ -25,7 +25,7 @@ const CALLS_AT_ONCE: usize = 128;
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Location {
     broker: BrokerId,
-    core: CoreIndex,
+    core: ShardIndex,
     index: PartitionIndex,
 }
 

@@ -2,7 +2,7 @@
 
 use ringlane_batch::{LeaderEpoch, Offset};
 use ringlane_client::Answer;
-use ringlane_controller::{BrokerId, CoreIndex};
+use ringlane_controller::{BrokerId, ShardIndex};
 use ringlane_share::state::{Operation, Response, State, StateBatch, StateKey};
 use ringlane_wire::messages::{
     delete_share_group_state as delete, initialize_share_group_state as initialize,
@@ -36,7 +36,7 @@ macro_rules! exchange {
 
 struct Call<'a> {
     shard: &'a Shard,
-    target: (BrokerId, CoreIndex),
+    target: (BrokerId, ShardIndex),
     key: &'a StateKey,
     partition: i32,
 }
@@ -44,7 +44,7 @@ struct Call<'a> {
 /// Sends the operation once.
 pub(super) async fn call(
     shard: &Shard,
-    target: (BrokerId, CoreIndex),
+    target: (BrokerId, ShardIndex),
     key: &StateKey,
     operation: &Operation,
 ) -> Response {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ringlane_batch::{Offset, TimestampMs};
+use ringlane_config::OffsetReset;
 use ringlane_reactor::{Instant, Queue, race};
 use ringlane_share::partition::SharePartition;
 use ringlane_share::state::{Operation, Response, State, UNRESOLVED};
@@ -14,7 +15,6 @@ use tracing::warn;
 
 use super::{dead_letters, idle, persister, retention};
 use crate::cluster;
-use crate::config::OffsetReset;
 use crate::partition::Partition;
 use crate::shard::Shard;
 use crate::shard::share::{ShareQueue, ShareSettings};

@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use ringlane_controller::MetadataLevel;
+use ringlane_config::{BrokerConfig, TopicConfig, tiering};
 use ringlane_remote::Error;
 
-use crate::config::{BrokerConfig, TopicConfig, tiering};
 use crate::coordinator::internal_topic;
 use crate::shard::Shard;
 

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use ringlane_batch::PartitionIndex;
+use ringlane_config::tiering::{check_topic, total_retention};
+use ringlane_config::{BrokerConfig, TopicConfig};
 use ringlane_controller::{
     ClusterImage, Command, CommandError, ConfigAlteration, ConfigChange, ConfigResource,
     NewPartitions, Outcome, Topic,
@@ -14,8 +16,6 @@ use ringlane_remote::{Error, Head};
 
 use super::rounds::description;
 use crate::cluster;
-use crate::config::tiering::{check_topic, total_retention};
-use crate::config::{BrokerConfig, TopicConfig};
 use crate::shard::Shard;
 use crate::shard::tiering::head_record;
 

@@ -3,13 +3,13 @@
 use std::rc::Rc;
 
 use ringlane_batch::{HighWatermark, Offset};
+use ringlane_config::TopicConfig;
+use ringlane_config::tiering::local_retention;
 use ringlane_remote::Head;
 use ringlane_storage::StorageError;
 
 use super::heads;
 use crate::cluster::mirroring::follows_log_start;
-use crate::config::TopicConfig;
-use crate::config::tiering::local_retention;
 use crate::logs::retention::RetentionPass;
 use crate::partition::Partition;
 use crate::shard::Shard;

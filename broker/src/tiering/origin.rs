@@ -10,8 +10,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_controller::{
-    BrokerId, ClusterImage, DIRECTORY_NAME, Extension, MetadataLevel, Outcome, RecordChange,
-    RecordKind, RecordValue,
+    BrokerId, ClusterImage, DIRECTORY_NAME, Extension, Outcome, RecordChange, RecordKind,
+    RecordValue,
 };
 use ringlane_remote::Error;
 use serde::{Deserialize, Serialize};

@@ -3,9 +3,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_controller::{
-    ClusterImage, Extension, MetadataLevel, RecordChange, RecordKind, RecordValue,
-};
+use ringlane_controller::{ClusterImage, Extension, RecordChange, RecordKind, RecordValue};
 use ringlane_remote::owner::{self, COPY_KEY, Claim, DETACHED, TAKING_OVER};
 use ringlane_remote::{Cache, Error, Head, LocalFuture};
 

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use ringlane_admin::replication_defaults::factor_of_copy;
 use ringlane_batch::{PartitionIndex, TopicId};
 use ringlane_client::remote::{Restore, Restored};
+use ringlane_config::{TopicConfig, tiering};
 use ringlane_controller::{
     ClusterImage, Command, Extension, Fence, NewTopic, Outcome, RecordChange, RecordKind, Topic,
     Transition, default_factor,
@@ -18,7 +19,6 @@ use tracing::info;
 use super::heads::{submit, value};
 use super::later_changes::{self, Changes, known_head, newer_heads};
 use super::{ownership, scans};
-use crate::config::{TopicConfig, tiering};
 use crate::shard::Shard;
 use crate::shard::tiering::{head_key, head_record, producer_id_floor};
 

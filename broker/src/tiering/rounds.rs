@@ -5,7 +5,9 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_batch::{LeaderEpoch, Offset};
-use ringlane_controller::{MetadataLevel, RecordKind, Topic};
+use ringlane_config::TopicConfig;
+use ringlane_config::tiering::{copy_lag, local_retention, total_retention};
+use ringlane_controller::{RecordKind, Topic};
 use ringlane_reactor::Queue;
 use ringlane_remote::format::TopicDescription;
 use ringlane_remote::{Archiver, Error, Head, LaterUploads, Leader, LocalFuture, Policy};
@@ -14,8 +16,6 @@ use tracing::{error, info, warn};
 
 use super::copies::{self, Behind};
 use super::{deleted_topics, heads, local, ownership, scans};
-use crate::config::TopicConfig;
-use crate::config::tiering::{copy_lag, local_retention, total_retention};
 use crate::partition::Partition;
 use crate::shard::{CONTROLLER_SHARD, Shard};
 

@@ -8,6 +8,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_client::remote::{LogCheck, Restore, Restored};
+use ringlane_config::TopicConfig;
 use ringlane_controller::{ClusterImage, Command, Topic};
 use ringlane_remote::catalog::{self, Progress, StoredTopic};
 use ringlane_remote::{Deletions, Error, Head};
@@ -15,7 +16,6 @@ use ringlane_remote::{Deletions, Error, Head};
 use super::later_changes::{Changes, known_head, newer_heads};
 use super::ownership::{self, Standing};
 use super::{log_checks, restore, scans};
-use crate::config::TopicConfig;
 use crate::shard::Shard;
 
 /// What all topics of a takeover share.

@@ -8,6 +8,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_client::remote::{PollTakeOver, TakeOverReport};
+use ringlane_config::TopicConfig;
 use ringlane_controller::{ClusterImage, Command, Topic};
 use ringlane_reactor::Queue;
 use ringlane_remote::{Deletions, Error, catalog};
@@ -17,7 +18,6 @@ use super::later_changes::{self, Changes};
 use super::survey::{Finding, Survey};
 use super::{ownership, restore};
 use crate::cluster;
-use crate::config::TopicConfig;
 use crate::shard::Shard;
 use crate::shard::tiering::TakeoverPlan;
 

@@ -6,7 +6,7 @@ use crate::apply::PRODUCER_ID_BLOCK_SIZE;
 use crate::apply::elections::{AFTER_CRASH, BEGAN, Restart, is_in_doubt, reconsider_all};
 use crate::command::{BrokerRegistration, CoreMove, PartitionId};
 use crate::features::MetadataLevel;
-use crate::image::{Broker, BrokerId, ClusterImage, CoreIndex, Topic};
+use crate::image::{Broker, BrokerId, ClusterImage, ShardIndex, Topic};
 use crate::outcome::{CommandError, Outcome};
 use crate::record::RecordKind;
 use crate::{placement, unsynced};
@@ -153,7 +153,7 @@ pub(super) fn unregister(image: &mut ClusterImage, id: BrokerId) -> Outcome {
 /// Places the replicas of a broker anew after its number of cores has changed.
 fn spread_over_cores(image: &mut ClusterImage, id: BrokerId, core_count: u16) {
     let replicas = image.topics().flat_map(|topic| &topic.partitions);
-    let mut cores: Vec<CoreIndex> =
+    let mut cores: Vec<ShardIndex> =
         replicas.filter_map(|partition| partition.core_on(id)).collect();
     placement::spread(&mut cores, core_count);
     // The same replicas in the same order as above.

@@ -10,7 +10,7 @@ use ringlane_batch::{LeaderEpoch, PartitionIndex, TopicId};
 
 use super::*;
 use crate::command::*;
-use crate::image::{BrokerId, CoreIndex};
+use crate::image::{BrokerId, ShardIndex};
 use crate::outcome::CreatedTopic;
 
 fn id(number: u8) -> TopicId {
@@ -90,7 +90,7 @@ fn a_topic_is_created_with_leaders_and_cores() {
         assert_eq!(partition.leader, Some(BrokerId(at as i32 % 2)));
         assert_eq!(partition.leader_epoch, LeaderEpoch(0));
         assert_eq!(partition.isr.len(), 2);
-        assert_eq!(partition.core_on(BrokerId(0)), Some(CoreIndex(at as u16 % 2)));
+        assert_eq!(partition.core_on(BrokerId(0)), Some(ShardIndex(at as u16 % 2)));
     }
 }
 
@@ -278,7 +278,7 @@ fn a_replica_moves_between_the_cores_of_its_broker() {
         topic: id(number),
         partition: PartitionIndex(partition),
         broker: BrokerId(broker),
-        core: CoreIndex(core),
+        core: ShardIndex(core),
     };
     let moves = [(0, 0, 0, 1), (1, 0, 0, 1), (0, 1, 0, 1), (0, 0, 1, 1), (0, 0, 0, 2)]
         .map(|(a, b, c, d)| core_move(a, b, c, d));
@@ -286,7 +286,7 @@ fn a_replica_moves_between_the_cores_of_its_broker() {
     let Outcome::PlacementSet(results) = outcome else { panic!("{outcome:?}") };
     assert!(results[0].is_ok() && results[1..].iter().all(Result::is_err), "{results:?}");
     let replica = image.partition("a", PartitionIndex(0)).expect("there").leader_core();
-    assert_eq!(replica.expect("led").core, CoreIndex(1));
+    assert_eq!(replica.expect("led").core, ShardIndex(1));
 }
 
 #[test]

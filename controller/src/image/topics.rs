@@ -7,7 +7,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use ringlane_batch::TopicId;
 
-use super::{BrokerId, ClusterImage, CoreIndex, Partition, Replica, Topic};
+use super::{BrokerId, ClusterImage, Partition, Replica, ShardIndex, Topic};
 use crate::command::PartitionId;
 use crate::topic_name;
 
@@ -27,7 +27,7 @@ pub(crate) type Successions = OrdMap<(BrokerId, BrokerId), u32>;
 
 /// Has only cores that own a replica, so that equal topics give equal counts.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(crate) struct CoreCounts(OrdMap<(BrokerId, CoreIndex), CoreCount>);
+pub(crate) struct CoreCounts(OrdMap<(BrokerId, ShardIndex), CoreCount>);
 
 impl CoreCounts {
     /// Returns the `field` of each of the `core_count` cores of `broker`.
@@ -38,7 +38,7 @@ impl CoreCounts {
         field: fn(&CoreCount) -> u32,
     ) -> Vec<u32> {
         let mut all = vec![0; core_count];
-        let cores = (broker, CoreIndex(0))..=(broker, CoreIndex(u16::MAX));
+        let cores = (broker, ShardIndex(0))..=(broker, ShardIndex(u16::MAX));
         for ((_, core), count) in self.0.range(cores) {
             *all.get_mut(usize::from(core.0)).expect("its broker has that core") = field(count);
         }

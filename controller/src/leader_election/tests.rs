@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::*;
-use crate::image::{CoreIndex, Replica};
+use crate::image::{Replica, ShardIndex};
 
 /// Brokers 0, 1 and 2: some are gone, one may have restarted or crashed.
 #[derive(Default)]
@@ -60,7 +60,7 @@ fn ids(ids: &[i32]) -> Vec<BrokerId> {
 
 /// A partition on brokers 0, 1 and 2, led by 0.
 fn partition(isr: &[i32]) -> Partition {
-    let replica = |id| Replica { broker: BrokerId(id), core: CoreIndex(0) };
+    let replica = |id| Replica { broker: BrokerId(id), core: ShardIndex(0) };
     Partition {
         leader: Some(BrokerId(0)),
         leader_epoch: LeaderEpoch(5),

@@ -30,16 +30,16 @@ fn the_least_loaded_core_takes_the_next_replica_and_the_lowest_of_equals() {
 
 #[test]
 fn a_lost_core_moves_only_what_it_held() {
-    let mut cores = [0, 1, 2, 0, 1, 2].map(CoreIndex);
+    let mut cores = [0, 1, 2, 0, 1, 2].map(ShardIndex);
     spread(&mut cores, 2);
-    assert_eq!(cores, [0, 1, 0, 0, 1, 1].map(CoreIndex));
+    assert_eq!(cores, [0, 1, 0, 0, 1, 1].map(ShardIndex));
 }
 
 #[test]
 fn a_new_core_takes_its_share() {
-    let mut cores = [0, 0, 0, 1, 1, 1].map(CoreIndex);
+    let mut cores = [0, 0, 0, 1, 1, 1].map(ShardIndex);
     spread(&mut cores, 3);
-    assert_eq!(cores, [0, 0, 2, 1, 1, 2].map(CoreIndex));
+    assert_eq!(cores, [0, 0, 2, 1, 1, 2].map(ShardIndex));
 }
 
 #[test]
@@ -88,10 +88,10 @@ proptest! {
         before in proptest::collection::vec(0u16..8, 0..60),
         core_count in 1u16..8,
     ) {
-        let before: Vec<CoreIndex> = before.into_iter().map(CoreIndex).collect();
+        let before: Vec<ShardIndex> = before.into_iter().map(ShardIndex).collect();
         let mut after = before.clone();
         spread(&mut after, core_count);
-        let load = |cores: &[CoreIndex], core| cores.iter().filter(|at| at.0 == core).count();
+        let load = |cores: &[ShardIndex], core| cores.iter().filter(|at| at.0 == core).count();
         let share = before.len() / usize::from(core_count);
         let mut stay = 0;
         for core in 0..core_count {

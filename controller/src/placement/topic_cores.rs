@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use super::CoreLoads;
-use crate::image::{CoreIndex, Partition, Replica};
+use crate::image::{Partition, Replica, ShardIndex};
 
 /// The cores that a topic uses.
 pub(crate) struct TopicCores {
@@ -38,7 +38,7 @@ impl TopicCores {
         &self,
         core_count: usize,
         cost: impl Fn(usize) -> C,
-    ) -> CoreIndex {
+    ) -> ShardIndex {
         let full = self.replicas.get(&core_count).zip(self.limit);
         let full =
             full.filter(|(counts, limit)| counts.iter().filter(|it| **it > 0).count() >= *limit);
@@ -50,6 +50,6 @@ impl TopicCores {
                 cores.into_iter().take(limit).min_by_key(|core| (cost(*core), *core))
             }
         };
-        CoreIndex(core.expect("a broker has a core, and a limit is at least 1") as u16)
+        ShardIndex(core.expect("a broker has a core, and a limit is at least 1") as u16)
     }
 }

@@ -86,4 +86,3 @@ pub use producer::{
     Acknowledged, Acks, Delivery, FailedRecords, Ledger, Producer, ProducerConfig, ProducerRecord,
     RetiredId, SendCounts, Throttles, murmur2,
 };
-pub use ringlane_transport::{Dialer, Properties, SecurityProtocol};

@@ -10,20 +10,21 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
+pub use download::Download;
+use download::Link;
 use http::uri::Authority;
 use http::{HeaderValue, Method, Uri, header};
 use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::client::conn::http1::{self, SendRequest};
+use ringlane_properties::Properties;
 use ringlane_reactor::{Instant, Queue, Reactor, Stream as Socket, Task};
 use ringlane_transport::http1::{Io, read_body};
 use ringlane_transport::proxy::Proxy;
-use ringlane_transport::{Dialer, Properties, SecurityProtocol, Stream, TlsContext, tcp};
+use ringlane_transport::{Dialer, SecurityProtocol, Stream, TlsContext, tcp};
 
 use crate::progress::{Meter, Watchdog};
 use crate::{Request, Response};
-pub use download::Download;
-use download::Link;
 
 /// The longest time between two checks of an exchange's progress.
 const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(1);

@@ -249,6 +249,14 @@ impl Reactor {
         self.run_in(&COMPUTE, self.shard_count().into(), work).await
     }
 
+    /// Like [`Reactor::compute`], but runs `work` on this shard if no thread can be created.
+    pub async fn compute_anyway<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        self.run_if(&COMPUTE, self.shard_count().into(), true, work).await
+    }
+
     /// Like [`Reactor::compute`], for `work` that waits in a system call or a foreign library.
     ///
     /// # Errors

@@ -35,7 +35,6 @@ pub use java_options::JavaOptions;
 pub use login::{LOGIN_CORRELATION_ID, explain_frame_error};
 pub use protocol::SecurityProtocol;
 pub use provider::{ProviderEndpoint, strimzi};
-pub use ringlane_properties::Properties;
 pub use stores::TlsSource;
 pub use stream::{Chunk, DetachedStream, Stream};
 pub use tls::{Accepted, Acceptor, ClientChain, TlsContext, TlsRole};

@@ -28,7 +28,7 @@ use ringlane_reactor::{Instant, Reactor};
 
 use super::Log;
 use super::batch_cache::CacheBudget;
-use crate::config::{LogManagerConfig, WriteOnceConfig};
+use crate::config::LogManagerConfig;
 use group_sync::GroupSync;
 use queue_writer::QueueWriter;
 use write_buffers::WriteBuffers;

@@ -250,7 +250,7 @@ fn a_scrub_beside_a_round_takes_nothing_for_damage() {
         let (mut simulation, host) = filled(seed, 80, compacted(COMPACTION));
         simulation.block_on(host, move |reactor| async move {
             let log = open(&reactor, compacted(COMPACTION)).await;
-            let (scrubber, scrubbed) = (Scrubber::new(&reactor, 1 << 40), log.clone());
+            let (scrubber, scrubbed) = (Scrubber::new(1 << 40), log.clone());
             let scrubs = reactor.spawn(ringlane_reactor::Queue::Background, async move {
                 for _ in 0..40 {
                     scrubber.scrub(&scrubbed).await;

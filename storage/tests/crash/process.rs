@@ -96,8 +96,7 @@ impl Process {
             let (recovered, config) = (recovered.clone(), config.clone());
             let config =
                 LogManagerConfig { write_once: start.load.config, io: start.load.io, ..config };
-            let manager = LogManager::new(reactor, data(), recovered, config, Default::default());
-            manager
+            LogManager::new(reactor, data(), recovered, config, Default::default())
         };
         let managers: Vec<LogManager> = reactors.iter().map(manager).collect();
         let begin = async || {

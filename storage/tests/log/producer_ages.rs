@@ -89,9 +89,7 @@ async fn checkpoint_files(reactor: &Reactor) -> (u64, usize) {
 }
 
 async fn manager_with_base(reactor: &Reactor, bytes: u64) -> LogManager {
-    let manager =
-        manager_with(reactor, IoConfig { checkpoint_base_bytes: bytes, ..IoConfig::MINIMAL }).await;
-    manager
+    manager_with(reactor, IoConfig { checkpoint_base_bytes: bytes, ..IoConfig::MINIMAL }).await
 }
 
 #[test]

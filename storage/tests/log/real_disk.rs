@@ -6,7 +6,10 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 use std::time::Duration;
 
-use crate::common::{EPOCH, KEY, append, batch_of, begin, durable, manager_in, read_all};
+use crate::common::{
+    EPOCH, KEY, append, batch_of, begin, configured_manager_in, durable, manager_config,
+    manager_in, read_all,
+};
 use ringlane_batch::{
     BatchBuilder, BatchFields, Codec, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs,
 };

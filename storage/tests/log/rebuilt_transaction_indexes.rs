@@ -163,7 +163,7 @@ fn the_scrubber_rebuilds_an_index_that_the_checkpoint_no_longer_counts() {
         reactor.disk().replace(&checkpoint, b"0\n1\norders 0 1\n").await.expect("a good disk");
         let log = open(&reactor, config()).await;
         assert_eq!(aborted(&log).await, expected[2..]);
-        scrub(&reactor, &log).await;
+        scrub(&log).await;
         assert_eq!(aborted(&log).await, expected);
     });
 }

@@ -24,10 +24,6 @@ pub(crate) fn with_log() -> (Simulation, HostId) {
     (simulation, host)
 }
 
-fn scrubber(reactor: &Reactor, bytes_per_second: u64) -> Scrubber {
-    Scrubber::new(reactor, bytes_per_second)
-}
-
 /// Reads each offset by itself: those that are refused as damaged.
 pub(crate) async fn refused(log: &Log) -> Vec<i64> {
     let mut refused = Vec::new();
@@ -60,13 +56,13 @@ fn the_scrubber_finds_a_flipped_bit_before_anyone_reads_it() {
     simulation.block_on(host, async move |reactor: Reactor| {
         let log = open(&reactor, small()).await;
         assert_eq!(log.damaged_ranges(), []);
-        let report = scrubber(&reactor, 1 << 30).scrub(&log).await;
+        let report = Scrubber::new(1 << 30).scrub(&log).await;
         assert_eq!(report.damaged_ranges, 1);
         let positions = 3 * len()..4 * len();
         let what = "the checksum does not match".to_string();
         let range = DamagedRange { file, positions, offsets: Offset(3)..Offset(4), what };
         assert_eq!(log.damaged_ranges(), [range]);
-        assert_eq!(scrubber(&reactor, 1 << 30).scrub(&log).await.damaged_ranges, 0, "known by now");
+        assert_eq!(Scrubber::new(1 << 30).scrub(&log).await.damaged_ranges, 0, "known by now");
         assert_eq!(refused(&log).await, [3]);
     });
 }
@@ -153,7 +149,7 @@ fn a_pass_keeps_to_its_rate() {
     simulation.block_on(host, async |reactor: Reactor| {
         let log = open(&reactor, small()).await;
         let began = reactor.now();
-        let report = scrubber(&reactor, 1000).scrub(&log).await;
+        let report = Scrubber::new(1000).scrub(&log).await;
         let complete = log.size_bytes() - 2000;
         assert!(report.bytes >= complete - 2000, "{report:?} of {complete}");
         let took = (reactor.now() - began).as_secs();
@@ -167,7 +163,7 @@ fn the_scrubbers_of_a_device_share_one_rate() {
     simulation.block_on(host, async |reactor: Reactor| {
         let (log, began) = (open(&reactor, small()).await, reactor.now());
         let passes = [(); 4].map(|()| {
-            let (scrubber, log) = (scrubber(&reactor, 1000), log.clone());
+            let (scrubber, log) = (Scrubber::new(1000), log.clone());
             reactor.spawn(Queue::Background, async move { scrubber.scrub(&log).await.bytes })
         });
         let mut bytes = 0;
@@ -184,7 +180,7 @@ fn a_log_that_goes_while_it_is_scrubbed_is_no_error() {
     let (mut simulation, host) = with_log();
     simulation.block_on(host, async |reactor: Reactor| {
         let log = open(&reactor, small()).await;
-        let (scrubber, scrubbed) = (scrubber(&reactor, 1000), log.clone());
+        let (scrubber, scrubbed) = (Scrubber::new(1000), log.clone());
         let scrub = async move { scrubber.scrub(&scrubbed).await };
         let task = reactor.spawn(ringlane_reactor::Queue::Background, scrub);
         reactor.sleep(Duration::from_secs(1)).await;
@@ -243,7 +239,7 @@ fn a_batch_with_a_wrong_offset_is_not_served() {
             simulation.block_on(host, async move |reactor: Reactor| {
                 let log = open(&reactor, small()).await;
                 if scrubs {
-                    scrubber(&reactor, 1 << 30).scrub(&log).await;
+                    Scrubber::new(1 << 30).scrub(&log).await;
                 }
                 let read = log.read(Offset(0), 1 << 20, Offset(60), true).await.unwrap();
                 assert_eq!(read.next_offset, Offset(5), "bit {bit}");
@@ -262,7 +258,7 @@ fn indexes_are_built_up_to_a_batch_with_a_wrong_offset() {
         }
         simulation.block_on(host, async move |reactor: Reactor| {
             let log = open(&reactor, small()).await;
-            scrubber(&reactor, 1 << 30).scrub(&log).await;
+            Scrubber::new(1 << 30).scrub(&log).await;
             let refused = refused(&log).await;
             assert!(refused.contains(&5), "bit {bit}: {refused:?}");
             assert!(refused.iter().all(|offset| *offset < 12), "bit {bit}: {refused:?}");
@@ -338,7 +334,7 @@ fn segments_that_are_deleted_during_a_pass_are_no_fault() {
     let (mut simulation, host) = with_log();
     simulation.block_on(host, async |reactor: Reactor| {
         let (manager, log) = open_with_manager(&reactor, small()).await;
-        let (slow, scrubbed) = (scrubber(&reactor, 1000), log.clone());
+        let (slow, scrubbed) = (Scrubber::new(1000), log.clone());
         let pass = reactor.spawn(Queue::Background, async move { slow.scrub(&scrubbed).await });
         reactor.sleep(Duration::from_millis(100)).await;
         log.delete_records_before(Offset(59), HighWatermark::at(Offset(60))).await.unwrap();

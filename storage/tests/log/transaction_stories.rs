@@ -430,7 +430,7 @@ fn the_scrubber_rebuilds_a_damaged_index() {
     for (byte, bit) in FLIPS {
         run(move |reactor| async move {
             let log = with_flipped_index(&reactor, byte, bit).await;
-            scrub(&reactor, &log).await;
+            scrub(&log).await;
             assert_eq!(aborted(&log).await, [[5, 4, 5, 6]], "byte {byte}");
         });
     }
@@ -458,14 +458,14 @@ fn the_scrubber_finds_offsets_that_mislead_shorter_fetches_and_clients() {
             let expected = aborted(&log).await;
             let log = reopen_with_flipped_index(&reactor, log, byte, bit).await;
             assert_ne!(aborted(&log).await, expected);
-            scrub(&reactor, &log).await;
+            scrub(&log).await;
             assert_eq!(aborted(&log).await, expected, "byte {byte}");
         });
     }
 }
 
-pub(crate) async fn scrub(reactor: &Reactor, log: &Log) {
-    Scrubber::new(reactor, 1 << 20).scrub(log).await;
+pub(crate) async fn scrub(log: &Log) {
+    Scrubber::new(1 << 20).scrub(log).await;
 }
 
 #[test]
@@ -488,7 +488,7 @@ fn the_scrubber_checks_an_entry_against_a_transaction_of_an_earlier_segment() {
         // The first entry's last stable offset, which was 0.
         file.write_at(&[1], 33).expect("a good disk");
         let log = open(&reactor, small()).await;
-        scrub(&reactor, &log).await;
+        scrub(&log).await;
         let found = log.aborted_transactions(Offset(0), Offset(1)).await.expect("a good disk");
         assert_eq!(Vec::from_iter(found.iter().map(|it| it.producer_id.0)), [5]);
     });
@@ -506,7 +506,7 @@ fn checking_the_segments_of_a_long_transaction_reads_it_a_bounded_number_of_time
         end_transaction(&log, 5, false).await;
         log.checkpoint().await.expect("a good disk");
         let began = reactor.now();
-        let once = Scrubber::new(&reactor, RATE).scrub(&log).await.bytes;
+        let once = Scrubber::new(RATE).scrub(&log).await.bytes;
         let read = (reactor.now() - began).as_secs() * RATE;
         assert!(log.segment_count() > 30 && read < 4 * once, "{read} bytes for {once}");
     });

@@ -8,7 +8,8 @@ use ringlane_batch::{Offset, PartitionIndex};
 use ringlane_reactor::sim::{CrashKind, Options};
 use ringlane_reactor::{Queue, Reactor, join_all};
 use ringlane_storage::{
-    AppendError, Log, LogConfig, LogManager, NewLog, Origin, Recovered, WriteOnceConfig,
+    AppendError, IoConfig, Log, LogConfig, LogManager, LogManagerConfig, NewLog, Origin, Recovered,
+    WriteOnceConfig,
 };
 
 use crate::common::*;
@@ -59,8 +60,7 @@ fn a_shared_sync_proves_nothing_of_a_log_on_another_volume() {
     let sizes = simulation.block_on(host, async move |reactor: Reactor| {
         let data = Path::new("/data");
         let recovered = Arc::new(Recovered::read(&reactor.disk(), data).await.unwrap());
-        let mut once = WriteOnceConfig::default();
-        once.pending_bytes_min = 1;
+        let once = WriteOnceConfig { pending_bytes_min: 1, ..WriteOnceConfig::default() };
         let mut config = manager_config();
         config.checkpoint_interval_bytes = u64::MAX;
         config.journal.file_bytes = 1 << 20;

@@ -220,7 +220,7 @@ fn what_a_kernel_worker_cannot_write_for_want_of_space_is_held_still() {
         let all = read_all(&log).await;
         assert_eq!((log.offline_reason(), all.len() as u64), (None, log.size_bytes()));
         assert!(log.checkpoint().await.is_err(), "the journal has to keep it");
-        assert_eq!(file_of(&reactor).await, []);
+        assert_eq!(file_of(&reactor).await, b"");
         (log, all)
     });
     simulation.set_disk_faults(host, DiskFaults::default());

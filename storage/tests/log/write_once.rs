@@ -17,7 +17,7 @@ use ringlane_storage::{
 
 use crate::common::{
     EPOCH, KEY, acknowledged, append, batch, batch_of, begin, dir, durable, manager,
-    manager_config, open, read_all, run, world,
+    manager_config, manager_with, open, read_all, run, world,
 };
 
 const DATA: &str = "/data";

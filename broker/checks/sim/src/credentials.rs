@@ -8,8 +8,9 @@ use std::sync::LazyLock;
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, PKCS_ED25519,
 };
+use ringlane_properties::Properties;
 use ringlane_reactor::Reactor;
-use ringlane_transport::{Dialer, Properties, SecurityProtocol};
+use ringlane_transport::{Dialer, SecurityProtocol};
 
 /// The ports of secured client listeners. Every other port is plaintext.
 pub(crate) const PORTS: [(SecurityProtocol, u16); 3] = [

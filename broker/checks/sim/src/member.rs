@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use ringlane::config;
 use ringlane::descriptors::Descriptors;
 use ringlane::server::{Broker, ListenerAddresses};
 use ringlane_reactor::AddressReservation;
@@ -144,7 +143,7 @@ impl Member {
         if !self.is_standalone && !self.is_controller {
             arguments.push("process.roles=broker".to_owned());
         }
-        let config = config::load(None, &arguments).expect("good settings").config;
+        let config = ringlane_config::load(None, &arguments).expect("good settings").config;
         if config.core_endpoints {
             let address = |shard| SocketAddr::new(self.address.ip(), FIRST_SHARD_PORT + shard);
             listeners[0].cores =

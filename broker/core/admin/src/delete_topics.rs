@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use ringlane_acl::{Operation, Resource};
 use ringlane_batch::TopicId;
-use ringlane_controller::{ClusterImage, Command, MetadataLevel, Outcome};
+use ringlane_controller::{ClusterImage, Command, Outcome};
 use ringlane_wire::messages::delete_topics::{
     DeletableTopicResult, DeleteTopicsRequest, DeleteTopicsResponse,
 };

@@ -5,8 +5,8 @@ use std::time::Duration;
 use ringlane_acl::{Operation, Resource};
 use ringlane_batch::PartitionIndex;
 use ringlane_controller::{
-    ClusterImage, Command, CommandError, MetadataLevel, Outcome, Partition, PartitionId, Topic,
-    awaits_log_ends, successor_of,
+    ClusterImage, Command, CommandError, Outcome, Partition, PartitionId, Topic, awaits_log_ends,
+    successor_of,
 };
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::elect_leaders::{

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use ringlane_batch::PartitionIndex;
 use ringlane_client::balance::{BrokerPlan, Change, CoreMove, Move, Plan, Reason, SetCore};
 use ringlane_controller::{
-    BalanceAction, BalanceStep, BrokerId, BrokerMode, ClusterImage, CoreIndex, Extension,
-    MetadataLevel, PartitionId, RecordChange, Replica, ReplicaFault, apply_extension,
+    BalanceAction, BalanceStep, BrokerId, BrokerMode, ClusterImage, Extension, PartitionId,
+    RecordChange, Replica, ReplicaFault, ShardIndex, apply_extension,
 };
 
 use crate::leaders;
@@ -130,7 +130,7 @@ pub fn set_core(image: &ClusterImage, asked: &SetCore) -> Result<BalanceStep, Ch
     if ReplicaFault::of(image, id, replica).is_some() {
         return Err(ChangeError::Faulty(broker.0));
     }
-    let actions = vec![(id, BalanceAction::MoveCore(replica, CoreIndex(asked.core)))];
+    let actions = vec![(id, BalanceAction::MoveCore(replica, ShardIndex(asked.core)))];
     Ok(BalanceStep { records: Vec::new(), actions })
 }
 

@@ -536,7 +536,7 @@ fn copies_to_a_full_disk_take_no_share_from_a_healthy_one() {
     cluster.settings.moves_max = 4;
     cluster.begin(Change::Decommission(1));
     let (broker, epoch) = cluster.registration(BrokerId(2));
-    for core in [0, 1].map(CoreIndex) {
+    for core in [0, 1].map(ShardIndex) {
         let own = partitions(&cluster.image).filter(|(_, it)| it.core_on(broker) == Some(core));
         let faults = own.map(|(id, _)| (id, ReplicaFault::Full)).collect();
         cluster.extend(Extension::ReportFaults(FaultReport { broker, epoch, core, faults }));

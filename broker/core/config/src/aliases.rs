@@ -9,9 +9,11 @@ const HOUR_MS: i64 = 60 * MINUTE_MS;
 
 /// Another name for a setting. It can only be given at startup.
 pub struct Alias {
+    /// The name as Kafka spells it.
     pub name: &'static str,
     /// The setting that it stands for.
     pub setting: &'static str,
+    /// The type that DescribeConfigs reports.
     pub kind: Type,
     /// Kafka's default, where the alias has one of its own.
     pub default: Option<&'static str>,
@@ -52,10 +54,12 @@ const fn duration(
 }
 
 impl Alias {
+    /// Returns the alias called `name`.
     pub fn find(name: &str) -> Option<&'static Self> {
         ALIASES.iter().find(|alias| alias.name == name)
     }
 
+    /// Returns the aliases that stand for `setting`.
     pub fn all_of(setting: &str) -> impl Iterator<Item = &'static Self> + Clone {
         ALIASES.iter().filter(move |alias| alias.setting == setting)
     }
@@ -67,6 +71,7 @@ impl Alias {
 pub struct StartupValues(BTreeMap<&'static str, String>);
 
 impl StartupValues {
+    /// Returns the value that was given under `name`.
     pub fn get(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(String::as_str)
     }

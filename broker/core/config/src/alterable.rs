@@ -29,6 +29,7 @@ pub enum Alterable {
 }
 
 impl Alterable {
+    /// Classifies the broker setting `key`.
     pub fn of(key: &str) -> Self {
         if let Some(setting) = BrokerConfig::SETTINGS.iter().find(|setting| setting.name == key) {
             return if setting.dynamic { Self::Effective } else { Self::ReadOnly };

@@ -1,7 +1,7 @@
 //! `ringlane.commit`: which replicas must have a record before it is committed, and where the
 //! setting is refused.
 
-use ringlane_controller::{ClusterImage, MetadataLevel};
+use ringlane_controller::ClusterImage;
 
 use super::topic::TopicConfig;
 use super::value::{Type, Value};

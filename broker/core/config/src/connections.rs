@@ -5,14 +5,16 @@ use std::net::IpAddr;
 
 use super::value::{Type, Value};
 
+/// The limit of open connections, which a listener may have of its own.
 pub const MAX_CONNECTIONS: &str = "max.connections";
+/// The limit of new connections a second, which a listener may have of its own.
 pub const MAX_CREATION_RATE: &str = "max.connection.creation.rate";
 
 const LISTENER_PREFIX: &str = "listener.name.";
 
 /// `max.connections.per.ip.overrides`: addresses or host names, each with its limit.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct AddressOverrides(#[doc(hidden)] pub Vec<(String, i32)>);
+pub struct AddressOverrides(pub Vec<(String, i32)>);
 
 impl Value for AddressOverrides {
     const TYPE: Type = Type::String;
@@ -67,6 +69,7 @@ impl ListenerLimits {
         self.0.get(&key)?.parse().ok()
     }
 
+    /// Returns the values by their whole keys, with the listener's prefix.
     pub fn by_key(&self) -> &BTreeMap<String, String> {
         &self.0
     }

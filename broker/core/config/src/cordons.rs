@@ -6,6 +6,7 @@ use ringlane_controller::{ALL_CORDONED, BrokerId, ClusterImage, ConfigChange, is
 
 use crate::BrokerConfig;
 
+/// The setting that lists the directories which take no new logs.
 pub const SETTING: &str = "cordoned.log.dirs";
 
 fn entries(value: &str) -> impl Iterator<Item = &str> {

@@ -8,7 +8,9 @@ pub const TLS_LISTENER: &str = "HTTPS";
 /// Where an HTTP service listens.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct HttpListener {
+    /// The address to bind.
     pub address: SocketAddr,
+    /// Whether the service speaks HTTPS.
     pub has_tls: bool,
 }
 

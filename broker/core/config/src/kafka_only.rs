@@ -9,8 +9,11 @@ use super::value::{Value, within};
 
 /// A setting of Kafka's broker without effect.
 pub struct KafkaOnly {
+    /// The setting's name.
     pub name: &'static str,
+    /// The type that DescribeConfigs reports.
     pub kind: Type,
+    /// Kafka's default, unless that is null.
     pub default: Option<&'static str>,
     /// Whether Kafka changes it while the broker runs.
     pub is_dynamic: bool,
@@ -23,6 +26,7 @@ impl KafkaOnly {
         ALL.iter().filter(|row| row.is_unimplemented())
     }
 
+    /// Returns the one called `name`.
     pub fn find(name: &str) -> Option<&'static Self> {
         ALL.iter().find(|row| row.name == name && row.is_unimplemented())
     }

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use ringlane_controller::MetadataLevel;
 use ringlane_properties::{Property, PropertyError};
 use ringlane_transport::JavaOptions;
 
@@ -138,8 +137,7 @@ fn build(all: Vec<Property>, mut source_warnings: Vec<String>) -> Result<Loaded,
     check_between_brokers(&given, &fault)?;
     check_log_dirs(&config, &fault)?;
     check_compaction_lags(&config, &fault)?;
-    // The level is not known yet. Below 7, the setting waits for the upgrade to finish.
-    let commit = config.commit.check(config.durable, MetadataLevel::LATEST);
+    let commit = config.commit.check(config.durable);
     commit.map_err(|problem| fault("ringlane.commit", &problem))?;
     super::tiering::check_broker(&config, &fault)?;
     Ok(Loaded { config, warnings, unknown_keys, given })

@@ -8,6 +8,7 @@ use super::broker::BrokerConfig;
 use super::error::ConfigError;
 use super::listeners::Served;
 
+/// The setting that lists the proxies whose PROXY header is believed.
 pub const TRUSTED_PROXIES: &str = "ringlane.proxy.protocol.trusted.addresses";
 
 fn key_of(listener: &str) -> String {

@@ -51,10 +51,12 @@ named_values!(DriveSpeed, SPEEDS, "must be auto, fast or slow");
 
 /// Returns the settings of storage for writing batches once.
 pub fn write_once_config(broker: &BrokerConfig) -> WriteOnceConfig {
-    let mut config = WriteOnceConfig::default();
-    config.pending_bytes_min = u64::try_from(broker.journal_bypass_bytes).unwrap_or(u64::MAX);
-    config.writer = broker.segment_writer;
-    config.direct_memory_bytes = broker.segment_direct_bytes.unsigned_abs();
+    let mut config = WriteOnceConfig {
+        pending_bytes_min: u64::try_from(broker.journal_bypass_bytes).unwrap_or(u64::MAX),
+        writer: broker.segment_writer,
+        direct_memory_bytes: broker.segment_direct_bytes.unsigned_abs(),
+        ..WriteOnceConfig::default()
+    };
     let share = usize::try_from(config.direct_memory_bytes / 8).unwrap_or(usize::MAX);
     config.direct_write_bytes = config.direct_write_bytes.min(share);
     // With little memory, the queues are written in small pieces whatever a partition's rate.

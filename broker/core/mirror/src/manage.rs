@@ -187,11 +187,6 @@ fn apply(mirror: &mut Mirror, change: Change) -> Result<()> {
         Change::AlwaysSkipTrimmed(skips) => spec.skips_trimmed = skips,
         Change::Tiering(tiering) => spec.tiering = tiering,
         Change::DeleteHistory => spec.deletes_history = true,
-        _ => {
-            return invalid(
-                "this broker's release does not support the requested change to the mirror",
-            );
-        }
     }
     Ok(())
 }

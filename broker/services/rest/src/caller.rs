@@ -6,8 +6,9 @@ use std::net::IpAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_client::{Client, ClientConfig, Dialer, TopicInfo};
+use ringlane_client::{Client, ClientConfig, TopicInfo};
 use ringlane_reactor::{Instant, Reactor};
+use ringlane_transport::Dialer;
 
 use crate::budget::{Accounts, Budgets};
 use crate::error::{self, Error, Result};

@@ -123,14 +123,15 @@ impl Endpoint {
 
     /// Returns what a listing shows, except for `may_write`.
     pub fn describe(&self, name: &str, now_ms: i64) -> EndpointInfo {
-        let mut info = EndpointInfo::default();
-        info.name = name.to_owned();
-        info.topic = self.topic.clone();
-        info.principal = self.principal.clone();
-        info.scheme = self.scheme;
-        info.secret_time_ms = self.secret_time_ms;
-        info.old_expiry_time_ms = self.valid_old(now_ms).map(|(_, expiry_ms)| *expiry_ms).max();
-        info
+        EndpointInfo {
+            name: name.to_owned(),
+            topic: self.topic.clone(),
+            principal: self.principal.clone(),
+            scheme: self.scheme,
+            secret_time_ms: self.secret_time_ms,
+            old_expiry_time_ms: self.valid_old(now_ms).map(|(_, expiry_ms)| *expiry_ms).max(),
+            ..EndpointInfo::default()
+        }
     }
 
     fn valid_old(&self, now_ms: i64) -> impl Iterator<Item = &(Secret, i64)> {

@@ -4,11 +4,11 @@ use std::io;
 use std::net::SocketAddr;
 use std::rc::Rc;
 
-use ringlane_client::Dialer;
 use ringlane_reactor::LocalFuture;
 use ringlane_registry::Registry;
 use ringlane_registry::client::Client as RegistryClient;
 use ringlane_service::{Guard, Sessions};
+use ringlane_transport::Dialer;
 use serde::{Deserialize, Serialize};
 
 use crate::budget::Budgets;

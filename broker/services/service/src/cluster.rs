@@ -6,10 +6,10 @@ use std::rc::Rc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use ringlane_client::{Client, ClientConfig, Dialer};
+use ringlane_client::{Client, ClientConfig};
 use ringlane_reactor::Reactor;
 use ringlane_sasl::{Mechanism, oauth};
-use ringlane_transport::Acceptor;
+use ringlane_transport::{Acceptor, Dialer};
 use ringlane_wire::ErrorCode;
 
 /// Counts a login from an address, and returns whether its quota allows it.

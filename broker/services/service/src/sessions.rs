@@ -13,10 +13,11 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use ring::hmac;
-use ringlane_client::{Client, Dialer};
+use ringlane_client::Client;
 use ringlane_http::http::header::AUTHORIZATION;
 use ringlane_http::{Peer, Request};
 use ringlane_reactor::{Instant, Queue, Reactor, Task};
+use ringlane_transport::Dialer;
 use tracing::{info, warn};
 
 use crate::cluster::{Cluster, Credentials, LoginError};

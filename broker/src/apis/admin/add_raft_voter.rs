@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use ringlane_acl::{Operation, Resource};
 use ringlane_controller::{Endpoint, Member};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::{AddRaftVoterRequest, AddRaftVoterResponse};
@@ -9,7 +10,6 @@ use serde_json::json;
 
 use super::quorum;
 use crate::apis::{Handled, Request, errors};
-use crate::security::{Operation, Resource};
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: AddRaftVoterRequest = request.decode()?;

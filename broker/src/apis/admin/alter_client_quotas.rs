@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use ringlane_acl::matching::{self, NeverMatches};
+use ringlane_acl::{Operation, Resource};
 use ringlane_controller::{
     Command, ConfigAlteration, ConfigChange, ConfigResource, Outcome, RecordChange,
 };
@@ -17,7 +18,6 @@ use crate::apis::{Handled, Request, errors, metadata_records};
 use crate::cluster;
 use crate::quota::{self, CLIENT_ID, IP, QuotaEntity, QuotaKind, QuotaName, USER, connections};
 use crate::security::sasl::users;
-use crate::security::{Operation, Resource};
 
 /// An entity as the request names it: types and names, `None` for the default.
 type Named<'a> = BTreeMap<&'a str, Option<&'a str>>;

@@ -4,7 +4,9 @@
 use std::path::Path;
 use std::rc::Rc;
 
+use ringlane_acl::{Operation, Resource};
 use ringlane_batch::PartitionIndex;
+use ringlane_config::cordons;
 use ringlane_reactor::ShardId;
 use ringlane_sorted::SortedMap;
 use ringlane_storage::can_have_copy;
@@ -17,11 +19,9 @@ use serde_json::json;
 
 use super::describe_log_dirs::absolute;
 use crate::apis::{Handled, Request};
-use crate::config::cordons;
 use crate::logs::relocation::Immovable;
 use crate::logs::requested_moves;
 use crate::partition::PartitionKey;
-use crate::security::{Operation, Resource};
 use crate::shard::{CONTROLLER_SHARD, Shard};
 
 pub(crate) async fn handle(request: Request) -> Handled {

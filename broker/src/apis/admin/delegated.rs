@@ -3,8 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use ringlane_acl::{Operation, Resource};
 use ringlane_admin::errors::Refused;
 use ringlane_admin::{Caller, Decision, Malformed, Node, Response};
+use ringlane_config::BrokerConfig;
+use ringlane_config::loggers::LogFilter;
 use ringlane_controller::{BrokerId, ClusterImage, Command, RecordChange, Topic};
 use ringlane_reactor::{LocalFuture, Notified, Part, Reactor};
 use ringlane_wire::ErrorCode;
@@ -13,9 +16,6 @@ use serde_json::Value;
 use crate::apis::{Answer, Handled, Refusal, Request, Started, metadata_records, topics};
 use crate::cluster::topic_creation::{self, Wish};
 use crate::cluster::{self, ControllerUnavailable, Mode, nodes};
-use crate::config::BrokerConfig;
-use crate::loggers::LogFilter;
-use crate::security::{Operation, Resource};
 use crate::{registry, tiering};
 
 pub(crate) async fn handle(request: Request) -> Handled {

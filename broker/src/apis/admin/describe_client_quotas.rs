@@ -1,5 +1,6 @@
 //! DescribeClientQuotas (KIP-546): the quotas of users, client ids and IP addresses.
 
+use ringlane_acl::{Operation, Resource};
 use ringlane_controller::ClusterImage;
 use ringlane_sorted::SortedMap;
 use ringlane_wire::ErrorCode;
@@ -10,7 +11,6 @@ use ringlane_wire::messages::describe_client_quotas::{
 
 use crate::apis::{Handled, Request, errors};
 use crate::quota::{CLIENT_ID, IP, QuotaEntity, QuotaName, USER, connections};
-use crate::security::{Operation, Resource};
 
 /// How a component is compared.
 const EXACT: i8 = 0;

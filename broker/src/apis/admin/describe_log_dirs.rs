@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
 
+use ringlane_acl::{Operation, Resource};
+use ringlane_config::cordons;
 use ringlane_sorted::{SortedMap, SortedSet};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::describe_log_dirs::{
@@ -13,8 +15,6 @@ use ringlane_wire::messages::describe_log_dirs::{
 };
 
 use crate::apis::{Handled, Request};
-use crate::config::cordons;
-use crate::security::{Operation, Resource};
 use crate::shard::{CONTROLLER_SHARD, Move, Shard};
 
 /// A log that a shard has open, or a copy that is to replace it.

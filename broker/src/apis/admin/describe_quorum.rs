@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use ringlane_acl::{Operation, Resource};
 use ringlane_client::Answer;
 use ringlane_controller::{BrokerId, MemberContact, QuorumDescription, QuorumState, Voter};
 use ringlane_wire::messages::describe_quorum::response::{
@@ -13,7 +14,6 @@ use ringlane_wire::{ErrorCode, Uuid};
 
 use super::quorum;
 use crate::apis::{Handled, Request};
-use crate::security::{Operation, Resource};
 
 /// The topic by which Kafka's clients ask for the metadata log. It has one partition.
 const METADATA_TOPIC: &str = "__cluster_metadata";

@@ -1,5 +1,6 @@
 //! RemoveRaftVoter (KIP-853): a controller loses its vote, and goes on learning.
 
+use ringlane_acl::{Operation, Resource};
 use ringlane_controller::Member;
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
@@ -7,7 +8,6 @@ use serde_json::json;
 
 use super::quorum;
 use crate::apis::{Handled, Request, errors};
-use crate::security::{Operation, Resource};
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: RemoveRaftVoterRequest = request.decode()?;

@@ -2,14 +2,13 @@
 
 use std::rc::Rc;
 
-use ringlane_controller::MetadataLevel;
+use ringlane_acl::{Operation, Resource};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::{UnregisterControllerRequest, UnregisterControllerResponse};
 use serde_json::json;
 
 use super::quorum;
 use crate::apis::{Handled, Request, errors};
-use crate::security::{Operation, Resource};
 use crate::shard::{CONTROLLER_SHARD, Shard};
 
 pub(crate) async fn handle(request: Request) -> Handled {

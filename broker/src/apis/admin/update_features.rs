@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::rc::Rc;
 
-use ringlane_controller::{
-    Advertisement, ClusterImage, Command, Extension, MetadataLevel, Outcome,
-};
+use ringlane_acl::{Operation, Resource};
+use ringlane_controller::{Advertisement, ClusterImage, Extension, MetadataLevel, Outcome};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::update_features::{FeatureUpdateKey, UpdatableFeatureResult};
 use ringlane_wire::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
@@ -15,7 +14,6 @@ use serde_json::json;
 use crate::apis::errors::{self, Fate};
 use crate::apis::{Handled, Request};
 use crate::cluster::{self, features};
-use crate::security::{Operation, Resource};
 use crate::shard::{CONTROLLER_SHARD, Shard};
 
 /// Types of updates: only upwards, or downwards with or without loss.

@@ -1,6 +1,7 @@
 //! DescribeCluster (KIP-700, KIP-919): the brokers, or the controllers. An administrator counts machines, so a broker is named
 //! once, whatever addresses its cores have.
 
+use ringlane_acl::{Operation, Resource};
 use ringlane_controller::{BrokerId, ClusterImage, Endpoint, QuorumState, Voter};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::describe_cluster::{
@@ -10,7 +11,6 @@ use ringlane_wire::messages::describe_cluster::{
 use crate::apis::admin::quorum;
 use crate::apis::{Handled, Request, errors};
 use crate::cluster::nodes;
-use crate::security::{Operation, Resource};
 
 /// KIP-919: what the request asks for, and what the listener is for.
 const BROKERS: i8 = 1;

@@ -1,6 +1,7 @@
 //! DescribeTopicPartitions (KIP-966): lists the partitions of topics by name, a page at a time.
 //! Replicas are named by broker, never by core, because administrators count machines.
 
+use ringlane_acl::{Operation, Resource};
 use ringlane_controller::{ClusterImage, Partition, Topic};
 use ringlane_sorted::SortedSet;
 use ringlane_wire::messages::describe_topic_partitions::{
@@ -11,7 +12,6 @@ use ringlane_wire::{ErrorCode, Uuid};
 
 use crate::apis::{Handled, Request, topics};
 use crate::cluster::{nodes, topic_creation};
-use crate::security::{Operation, Resource};
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: DescribeTopicPartitionsRequest = request.decode()?;

@@ -1,6 +1,7 @@
 //! FindCoordinator (KIP-699): the node that coordinates a group, a transactional id or a share
 //! partition. Creates the internal topic on first use.
 
+use ringlane_acl::{Operation, Resource};
 use ringlane_share::state::StateKey;
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::find_coordinator::{
@@ -10,7 +11,6 @@ use ringlane_wire::messages::find_coordinator::{
 use crate::apis::{Handled, Request, coordinators, isolated};
 use crate::cluster::{features, nodes};
 use crate::coordinator::{self, OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
-use crate::security::{Operation, Resource};
 
 /// Key types.
 const GROUP: i8 = 0;

@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use ringlane_acl::{Operation, Resource};
 use ringlane_batch::TopicId;
 use ringlane_controller::{ClusterImage, Outcome, Partition, Topic};
 use ringlane_sorted::{SortedMap, SortedSet};
@@ -15,7 +16,6 @@ use serde_json::json;
 use super::large_metadata;
 use crate::apis::{Handled, Request, errors, isolated, topics};
 use crate::cluster::{nodes, topic_creation};
-use crate::security::{Operation, Resource};
 use crate::shard::Shard;
 
 /// KIP-516: the first version in which topics are asked for by id. The two before it have the id in their form, and Kafka

@@ -1,15 +1,15 @@
 //! What OffsetCommit and TxnOffsetCommit share: each partition is validated by itself, and the
 //! valid ones go to the coordinator together.
 
+use ringlane_acl::{Operation, Resource};
 use ringlane_batch::{PartitionIndex, TopicId};
 use ringlane_controller::ClusterImage;
+use ringlane_coordinator::group::{Answer, CommitPartition, CommitRequest, Effects, Groups};
 use ringlane_wire::{ErrorCode, Uuid};
 
 use super::resolved::{Mismatch, Resolved};
 use crate::apis::{Request, groups};
 use crate::coordinator::Coordinator;
-use crate::group::{Answer, CommitPartition, CommitRequest, Effects, Groups};
-use crate::security::{Operation, Resource};
 
 /// One offset of a request.
 pub(super) struct Commit<'a> {

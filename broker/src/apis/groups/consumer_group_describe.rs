@@ -1,6 +1,8 @@
 //! ConsumerGroupDescribe (KIP-848, KIP-1099): groups with their members' current and target
 //! assignments.
 
+use ringlane_acl::Resource;
+use ringlane_coordinator::group::{self, MemberDescription, consumer};
 use ringlane_wire::Uuid;
 use ringlane_wire::messages::consumer_group_describe::{
     Assignment, ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, DescribedGroup,
@@ -10,8 +12,6 @@ use ringlane_wire::messages::consumer_group_describe::{
 use super::members::describe_all;
 use crate::apis::{Handled, Request};
 use crate::cluster::features;
-use crate::group::{self, MemberDescription, consumer};
-use crate::security::Resource;
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: ConsumerGroupDescribeRequest = request.decode()?;

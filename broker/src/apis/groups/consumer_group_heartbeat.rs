@@ -3,7 +3,10 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use ringlane_acl::{Operation, Resource};
 use ringlane_batch::TopicId;
+use ringlane_coordinator::group::consumer::{self, Access, Heartbeat, Pattern};
+use ringlane_coordinator::group::{Error, Groups, HeartbeatResponse, Partitions};
 use ringlane_wire::messages::consumer_group_heartbeat::{
     Assignment, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, TopicPartitions,
 };
@@ -13,9 +16,7 @@ use super::members::authorize_subscription;
 use crate::apis::{Handled, Request, groups};
 use crate::cluster::features;
 use crate::coordinator::matching_topics;
-use crate::group::consumer::{self, Access, Heartbeat, Pattern};
-use crate::group::{Error, Groups, HeartbeatResponse, Partitions};
-use crate::security::{Operation, Resource, Session};
+use crate::security::Session;
 use crate::shard::Shard;
 
 /// Bounds the work of one heartbeat.

@@ -1,5 +1,7 @@
 //! DeleteGroups (KIP-229): groups without members, with their offsets.
 
+use ringlane_acl::{Operation, Resource};
+use ringlane_coordinator::group::Answer;
 use ringlane_sorted::SortedSet;
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::delete_groups::{
@@ -9,8 +11,6 @@ use serde_json::json;
 
 use super::share_state;
 use crate::apis::{Handled, Request, groups};
-use crate::group::Answer;
-use crate::security::{Operation, Resource};
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: DeleteGroupsRequest = request.decode()?;

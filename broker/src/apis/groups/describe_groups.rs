@@ -1,13 +1,13 @@
 //! DescribeGroups (KIP-345, KIP-1043): groups with their members and what these are assigned.
 
+use ringlane_acl::{Operation, Resource};
+use ringlane_coordinator::group::{self, Effects, Error};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::describe_groups::{
     DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup, DescribedGroupMember,
 };
 
 use crate::apis::{Handled, Request, groups};
-use crate::group::{self, Effects, Error};
-use crate::security::{Operation, Resource};
 
 type Found = Result<group::DescribedGroup, Error>;
 

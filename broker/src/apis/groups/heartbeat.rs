@@ -1,11 +1,11 @@
 //! Heartbeat (KIP-345): a member says that it is alive, and hears of a rebalance.
 
+use ringlane_acl::{Operation, Resource};
+use ringlane_coordinator::group::{self, Effects, Generation};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
 
 use crate::apis::{Handled, Request, groups};
-use crate::group::{self, Effects, Generation};
-use crate::security::{Operation, Resource};
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: HeartbeatRequest = request.decode()?;

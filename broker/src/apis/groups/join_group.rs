@@ -1,13 +1,15 @@
 //! JoinGroup (KIP-62, KIP-345, KIP-394, KIP-559, KIP-814): waits until the group's next generation is complete.
 
+use ringlane_acl::{Operation, Resource};
+use ringlane_coordinator::group::{
+    Answer, JoinRequest, Joined, Protocol, RequestToken, new_member_id,
+};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::join_group::{
     JoinGroupRequest, JoinGroupResponse, JoinGroupResponseMember,
 };
 
 use crate::apis::{Handled, Request, Started, groups};
-use crate::group::{Answer, JoinRequest, Joined, Protocol, RequestToken, new_member_id};
-use crate::security::{Operation, Resource};
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let asked = {

@@ -1,10 +1,10 @@
 //! LeaveGroup (KIP-345, KIP-800): one member or many.
 
+use ringlane_acl::{Operation, Resource};
+use ringlane_coordinator::group::{LeaveOutcome, LeaveRequest};
 use ringlane_wire::messages::leave_group::{LeaveGroupRequest, LeaveGroupResponse, MemberResponse};
 
 use crate::apis::{Handled, Request, groups};
-use crate::group::{LeaveOutcome, LeaveRequest};
-use crate::security::{Operation, Resource};
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: LeaveGroupRequest = request.decode()?;

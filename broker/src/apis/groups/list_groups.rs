@@ -2,12 +2,12 @@
 
 use std::rc::Rc;
 
+use ringlane_acl::{Operation, Resource};
+use ringlane_coordinator::group::{self, Effects};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup};
 
 use crate::apis::{Handled, Request};
-use crate::group::{self, Effects};
-use crate::security::{Operation, Resource};
 use crate::shard::Shard;
 
 type Listed = Result<Vec<group::GroupSummary>, ErrorCode>;

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use ringlane_acl::{Operation, Resource};
+use ringlane_coordinator::group::{Effects, Error, GroupDescription, Groups};
 use ringlane_wire::ErrorCode;
 
 use crate::apis::{Request, groups};
-use crate::group::{Effects, Error, GroupDescription, Groups};
-use crate::security::{Operation, Resource};
 
 /// Bounds the work of one heartbeat. A member's record must also fit one batch.
 const SUBSCRIBED_TOPICS_MAX: usize = 100_000;

@@ -25,13 +25,13 @@ pub(super) mod txn_offset_commit;
 
 use std::rc::Rc;
 
+use ringlane_coordinator::group::{
+    Answer, Effects, Error, GroupError, Groups, MemberIdentity, Now, RequestToken, Written,
+};
 use ringlane_wire::ErrorCode;
 
 use super::coordinators;
 use crate::coordinator::{Coordinator, Coordinators};
-use crate::group::{
-    Answer, Effects, Error, GroupError, Groups, MemberIdentity, Now, RequestToken, Written,
-};
 use crate::shard::Shard;
 
 /// Kafka's code for a group's refusal.

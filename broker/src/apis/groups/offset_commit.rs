@@ -2,6 +2,8 @@
 
 use std::rc::Rc;
 
+use ringlane_acl::{Operation, Resource};
+use ringlane_coordinator::group::{CommitRequest, Generation, Groups, RequestToken};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitResponse, OffsetCommitResponsePartition,
@@ -11,8 +13,6 @@ use ringlane_wire::messages::offset_commit::{
 use super::commits::{Commit, Valid, codes, validate_and_store, validate_member};
 use crate::apis::{Handled, Request, coordinators, groups};
 use crate::coordinator::Coordinator;
-use crate::group::{CommitRequest, Generation, Groups, RequestToken};
-use crate::security::{Operation, Resource};
 use crate::shard::Shard;
 
 /// The first version that names topics by id (KIP-848).

@@ -1,6 +1,8 @@
 //! OffsetDelete (KIP-496): deletes offsets of topics that a group no longer consumes.
 
+use ringlane_acl::{Operation, Resource};
 use ringlane_batch::PartitionIndex;
+use ringlane_coordinator::group::Answer;
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::offset_delete::{
     OffsetDeleteRequest, OffsetDeleteResponse, OffsetDeleteResponsePartition,
@@ -9,8 +11,6 @@ use ringlane_wire::messages::offset_delete::{
 use serde_json::json;
 
 use crate::apis::{Handled, Request, groups};
-use crate::group::Answer;
-use crate::security::{Operation, Resource};
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: OffsetDeleteRequest = request.decode()?;

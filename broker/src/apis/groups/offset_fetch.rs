@@ -2,8 +2,10 @@
 
 use std::rc::Rc;
 
+use ringlane_acl::{Operation, Resource};
 use ringlane_batch::TopicId;
 use ringlane_controller::ClusterImage;
+use ringlane_coordinator::group::{Effects, Groups, Now};
 use ringlane_sorted::SortedMap;
 use ringlane_wire::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchResponse, OffsetFetchResponseGroup,
@@ -15,8 +17,6 @@ use ringlane_wire::{ErrorCode, Uuid};
 use super::resolved::{Mismatch, Resolved};
 use crate::apis::{Handled, Request, groups};
 use crate::cluster;
-use crate::group::{Effects, Groups, Now};
-use crate::security::{Operation, Resource};
 use crate::shard::Shard;
 
 /// The first version with an error for the group as a whole.
@@ -284,7 +284,10 @@ fn everything(groups: &Groups, group_id: &str, require_stable: bool) -> Vec<Stor
     topics.into_iter().map(topic).collect()
 }
 
-fn stored(partition: i32, committed: &crate::group::records::CommittedOffset) -> Stored {
+fn stored(
+    partition: i32,
+    committed: &ringlane_coordinator::group::records::CommittedOffset,
+) -> Stored {
     Stored {
         partition,
         offset: committed.offset,

@@ -4,8 +4,7 @@
 
 use ringlane_batch::TopicId;
 use ringlane_controller::{ClusterImage, Topic};
-
-use crate::group::Groups;
+use ringlane_coordinator::group::Groups;
 
 /// The topic that a name meant on the connection's shard.
 #[derive(Clone, Copy, Debug)]

@@ -1,5 +1,7 @@
 //! ShareGroupDescribe (KIP-932): share groups with their members and assignments.
 
+use ringlane_acl::Resource;
+use ringlane_coordinator::group::{self, MemberDescription, share};
 use ringlane_wire::Uuid;
 use ringlane_wire::messages::share_group_describe::{
     Assignment, DescribedGroup, Member, ShareGroupDescribeRequest, ShareGroupDescribeResponse,
@@ -9,8 +11,6 @@ use ringlane_wire::messages::share_group_describe::{
 use super::members::describe_all;
 use crate::apis::{Handled, Request};
 use crate::cluster::features;
-use crate::group::{self, MemberDescription, share};
-use crate::security::Resource;
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: ShareGroupDescribeRequest = request.decode()?;

@@ -3,6 +3,8 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use ringlane_coordinator::group::share::{self, Heartbeat};
+use ringlane_coordinator::group::{Error, Groups, HeartbeatResponse, Partitions};
 use ringlane_reactor::{OneshotReceiver, Queue, oneshot, race};
 use ringlane_wire::Uuid;
 use ringlane_wire::messages::share_group_heartbeat::{
@@ -14,8 +16,6 @@ use super::members::authorize_subscription;
 use super::share_state;
 use crate::apis::{Handled, Request, access};
 use crate::cluster::features;
-use crate::group::share::{self, Heartbeat};
-use crate::group::{Error, Groups, HeartbeatResponse, Partitions};
 use crate::shard::Shard;
 
 /// How long a joining member waits for the state of its partitions. Without them it would be idle

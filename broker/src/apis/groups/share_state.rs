@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use ringlane_batch::TopicId;
+use ringlane_coordinator::group::share::{self, StateChange};
+use ringlane_coordinator::group::{Effects, Error, Groups, Now, TopicPartitions, Written};
 use ringlane_reactor::{Either, race};
 use ringlane_wire::ErrorCode;
 
 use crate::apis::groups;
-use crate::group::share::{self, StateChange};
-use crate::group::{Effects, Error, Groups, Now, TopicPartitions, Written};
 use crate::shard::Shard;
 use crate::share::{persister, start};
 

@@ -1,5 +1,8 @@
 //! StreamsGroupDescribe (KIP-1071): streams groups with their topology, members and tasks.
 
+use ringlane_acl::{Operation, Resource};
+use ringlane_coordinator::group::streams::{self, Description};
+use ringlane_coordinator::group::{Effects, Error, Groups};
 use ringlane_sorted::SortedSet;
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::streams_group_describe::{
@@ -8,9 +11,6 @@ use ringlane_wire::messages::streams_group_describe::{
 
 use crate::apis::{Handled, Request, groups};
 use crate::cluster::features;
-use crate::group::streams::{self, Description};
-use crate::group::{Effects, Error, Groups};
-use crate::security::{Operation, Resource};
 
 /// What is known of a group's processor graph (KIP-1331).
 const NOT_REQUESTED: i8 = 0;

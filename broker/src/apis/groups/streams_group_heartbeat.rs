@@ -1,6 +1,9 @@
 //! StreamsGroupHeartbeat (KIP-1071): a stream thread's membership. It also creates the internal
 //! topics of the application, as that thread's principal.
 
+use ringlane_acl::{Operation, Resource};
+use ringlane_coordinator::group::streams::{self, Heartbeat, Response, Status};
+use ringlane_coordinator::group::{Error, Groups};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::create_topics::{CreatableTopic, CreatableTopicConfig};
 use ringlane_wire::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
@@ -9,9 +12,6 @@ use crate::apis::admin::delegated;
 use crate::apis::{Handled, Request, groups};
 use crate::cluster::{features, topic_creation};
 use crate::coordinator::internal_topic;
-use crate::group::streams::{self, Heartbeat, Response, Status};
-use crate::group::{Error, Groups};
-use crate::security::{Operation, Resource};
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: StreamsGroupHeartbeatRequest = request.decode()?;

@@ -1,13 +1,13 @@
 //! StreamsGroupTopologyDescriptionUpdate (KIP-1331). Kafka stores processor graphs only through a
 //! Java plugin. Like a broker without one, Ringlane never asks for a graph, and rejects any.
 
+use ringlane_acl::{Operation, Resource};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::{
     StreamsGroupTopologyDescriptionUpdateRequest, StreamsGroupTopologyDescriptionUpdateResponse,
 };
 
 use crate::apis::{Handled, Request};
-use crate::security::{Operation, Resource};
 
 /// Kafka's words. Ringlane loads no such plugin.
 const NOT_STORED: &str = "The broker has no streams group topology description plugin configured.";

@@ -1,11 +1,11 @@
 //! SyncGroup (KIP-345, KIP-559): the leader brings the assignment, everyone gets their part.
 
+use ringlane_acl::{Operation, Resource};
+use ringlane_coordinator::group::{Answer, Generation, RequestToken, SyncRequest};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::sync_group::{SyncGroupRequest, SyncGroupResponse};
 
 use crate::apis::{Handled, Request, Started, groups};
-use crate::group::{Answer, Generation, RequestToken, SyncRequest};
-use crate::security::{Operation, Resource};
 
 /// The first version in which a member must say its protocol (KIP-559).
 const PROTOCOL_FROM: i16 = 5;

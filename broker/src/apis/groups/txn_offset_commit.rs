@@ -2,6 +2,8 @@
 
 use std::rc::Rc;
 
+use ringlane_acl::{Operation, Resource};
+use ringlane_coordinator::group::{CommitRequest, Generation, Groups, Producer, RequestToken};
 use ringlane_storage::TransactionVersion;
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::txn_offset_commit::{
@@ -13,8 +15,6 @@ use super::commits::{Commit, Topics, Valid, codes, validate_and_store, validate_
 use crate::apis::transactions::join_transaction::{Joining, join};
 use crate::apis::{Handled, Request, coordinators, error_versions, groups, transactions};
 use crate::coordinator::{Coordinator, OFFSETS_TOPIC};
-use crate::group::{CommitRequest, Generation, Groups, Producer, RequestToken};
-use crate::security::{Operation, Resource};
 use crate::shard::Shard;
 
 /// The first version whose clients leave it to the broker to add the group to the transaction.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use ringlane_acl::Resource;
 use ringlane_balancer::disks::{DescribeHomes, Homes};
 use ringlane_balancer::health::{blocked_by_lag, is_any_in_maintenance};
 use ringlane_balancer::manual::{self, Action};
@@ -11,9 +12,9 @@ use ringlane_balancer::{
 use ringlane_batch::PartitionIndex;
 use ringlane_client::balance::{CatchUp, Change, Describe, DryRun, Plan, SetCore, Status};
 use ringlane_client::log_dirs::DescribeDeletions;
+use ringlane_config::cordons;
 use ringlane_controller::{
-    BalanceStep, BrokerId, ClusterImage, Command, CommandError, Extension, MetadataLevel, Outcome,
-    Reassignment,
+    BalanceStep, BrokerId, ClusterImage, Command, CommandError, Extension, Outcome, Reassignment,
 };
 use ringlane_wire::ErrorCode;
 use serde_json::{Value, json};
@@ -23,8 +24,6 @@ use crate::apis::admin::alter_replica_log_dirs::move_throttled;
 use crate::apis::{Request, errors};
 use crate::balancing::{self, health, survey};
 use crate::cluster::{self, Mode};
-use crate::config::cordons;
-use crate::security::Resource;
 use crate::shard::log_dirs;
 
 /// How often a change is tried while the balancer's own steps come between.

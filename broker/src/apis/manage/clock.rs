@@ -1,5 +1,6 @@
 //! The calls that show and confirm the steps of this broker's clock.
 
+use ringlane_acl::Resource;
 use ringlane_client::clock::{ClockStatus, ConfirmClock, DescribeClock};
 use ringlane_wire::ErrorCode;
 use serde_json::json;
@@ -7,7 +8,6 @@ use serde_json::json;
 use super::Failure;
 use crate::apis::Request;
 use crate::cluster::clock_steps;
-use crate::security::Resource;
 
 pub(super) async fn describe(request: &Request, _: DescribeClock) -> Result<ClockStatus, Failure> {
     Ok(clock_steps::status(&request.shard))

@@ -1,5 +1,6 @@
 //! The calls that judge a cluster's health: for operators, and between brokers.
 
+use ringlane_acl::{Operation, Resource};
 use ringlane_balancer::health::{Condition, DescribeCondition};
 use ringlane_client::health::{Claimant, DescribeClaimants, DescribeFaults, Fault};
 
@@ -7,7 +8,6 @@ use super::Failure;
 use crate::apis::Request;
 use crate::balancing::health;
 use crate::cluster::clocks::{self, ReadClock};
-use crate::security::{Operation, Resource};
 
 pub(super) async fn faults(request: &Request, _: DescribeFaults) -> Result<Vec<Fault>, Failure> {
     let mut faults = health::faults(&request.shard).await;

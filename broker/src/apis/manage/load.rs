@@ -1,5 +1,6 @@
 //! Reports who causes this broker's load, for `ringlane top` and the console.
 
+use ringlane_acl::{Operation, Resource};
 use ringlane_batch::TopicId;
 use ringlane_client::load::{
     BrokerLoad, ClientLoad, CoreLoad, DescribeLoad, Load, OTHER, PartitionLoad, ROWS_MAX, TopicLoad,
@@ -9,7 +10,6 @@ use ringlane_wire::ErrorCode;
 
 use crate::apis::Request;
 use crate::load::{ClosedWindow, ShardCounters};
-use crate::security::{Operation, Resource};
 use crate::shard::load;
 
 /// Other tasks run after so many rows.
@@ -93,9 +93,11 @@ fn of_broker(window: &ClosedWindow, id: i32, rows: usize) -> Load {
     }
     load.brokers.push(broker);
     for ((key, host), rates) in window.clients.iter().take(rows) {
-        let mut client = ClientLoad::default();
-        client.user = key.as_ref().map_or(OTHER, |key| key.principal.as_str()).to_owned();
-        client.client_id = key.as_ref().map_or(OTHER, |key| &key.client_id).to_owned();
+        let mut client = ClientLoad {
+            user: key.as_ref().map_or(OTHER, |key| key.principal.as_str()).to_owned(),
+            client_id: key.as_ref().map_or(OTHER, |key| &key.client_id).to_owned(),
+            ..ClientLoad::default()
+        };
         let host = host.filter(|_| key.is_some());
         client.host = host.map(|host| host.to_string()).unwrap_or_default();
         client.rates = *rates;

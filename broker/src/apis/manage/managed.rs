@@ -1,5 +1,6 @@
 //! The calls that record which topics and users `ringlane apply` manages.
 
+use ringlane_acl::{Operation, Resource};
 use ringlane_batch::TopicId;
 use ringlane_client::managed::{AlterManaged, ListManaged, Names};
 use ringlane_controller::{ClusterImage, RecordChange, RecordKind, RecordValue, Topic};
@@ -8,7 +9,6 @@ use serde_json::json;
 
 use super::{Failure, catch_up};
 use crate::apis::{Request, metadata_records};
-use crate::security::{Operation, Resource};
 
 /// Keeps one Raft entry small.
 const REMOVALS_MAX: usize = 1000;

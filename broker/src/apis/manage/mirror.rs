@@ -3,6 +3,7 @@
 
 use std::rc::Rc;
 
+use ringlane_acl::{Operation, Resource};
 use ringlane_batch::PartitionIndex;
 use ringlane_client::mirror::{
     Alter, Audit, Check, Checked, Create, GroupAudit, MirrorStatus, Omissions, Promote, Promotion,
@@ -18,7 +19,6 @@ use serde_json::json;
 use super::Failure;
 use crate::apis::scatter::look_up;
 use crate::apis::{Request, errors, topics};
-use crate::security::{Operation, Resource};
 
 fn failure(error: Error) -> Failure {
     (error.code(), error.to_string())

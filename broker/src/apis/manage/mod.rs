@@ -15,6 +15,7 @@ mod share;
 mod users;
 pub(crate) mod webhooks;
 
+use ringlane_acl::{Operation, Resource};
 use ringlane_client::manage::Call;
 use ringlane_registry::WhoAmI;
 use ringlane_registry::log::{Append, BATCH_BYTES_MAX};
@@ -23,7 +24,6 @@ use ringlane_wire::messages::{ManageRequest, ManageResponse};
 
 use crate::apis::{Handled, Request};
 use crate::cluster;
-use crate::security::{Operation, Resource};
 
 /// The error code and the message for the operator.
 type Failure = (ErrorCode, String);

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::future::ready;
 use std::rc::Rc;
 
+use ringlane_acl::{Operation, Resource};
 use ringlane_balancer::health::leader_faults;
 use ringlane_client::health::FaultKind;
 use ringlane_client::metrics::ReadMetrics;
@@ -18,7 +19,6 @@ use ringlane_wire::ErrorCode;
 use crate::apis::Request;
 use crate::cluster::{liveness, nodes};
 use crate::logs::disks;
-use crate::security::{Operation, Resource};
 use crate::shard::metrics::ProduceStage;
 use crate::shard::{CONTROLLER_SHARD, Shard};
 
@@ -87,10 +87,11 @@ fn describe(
     registered: &ringlane_controller::Broker,
     listener: &str,
 ) -> Broker {
-    let mut broker = Broker::default();
-    broker.id = registered.id.0;
-    broker.address =
-        nodes::endpoint(registered, listener).map(|at| format!("{}:{}", at.host, at.port));
+    let mut broker = Broker {
+        id: registered.id.0,
+        address: nodes::endpoint(registered, listener).map(|at| format!("{}:{}", at.host, at.port)),
+        ..Broker::default()
+    };
     broker.rack.clone_from(&registered.rack);
     broker.is_fenced = registered.fenced;
     broker.is_in_maintenance =
@@ -156,12 +157,14 @@ fn stages(shard: &Shard) -> Vec<(String, Durations)> {
 }
 
 fn sample_broker(shard: &Shard) -> Sample {
-    let mut sample = Sample::default();
-    sample.time_us = (shard.reactor.now() - Instant::default()).as_micros() as u64;
-    sample.version = env!("CARGO_PKG_VERSION").to_owned();
-    sample.commit = Some(shard.commit.to_owned());
-    sample.problem = liveness::health::problem(shard);
-    sample.bounds_us = BUCKETS_US.to_vec();
+    let mut sample = Sample {
+        time_us: (shard.reactor.now() - Instant::default()).as_micros() as u64,
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        commit: Some(shard.commit.to_owned()),
+        problem: liveness::health::problem(shard),
+        bounds_us: BUCKETS_US.to_vec(),
+        ..Sample::default()
+    };
     let directories = shard.logs.dirs.borrow();
     let spaces =
         directories.all().iter().filter_map(|it| shard.reactor.disk().space(&it.path).ok());
@@ -171,12 +174,14 @@ fn sample_broker(shard: &Shard) -> Sample {
 }
 
 fn sample_core(shard: &Shard) -> Core {
-    let mut core = Core::default();
-    core.cpu_us = shard.reactor.cpu_time().as_micros() as u64;
-    core.received_bytes = shard.metrics.bytes_received.value();
-    core.sent_bytes = shard.metrics.bytes_sent.value();
-    core.requests = shard.metrics.requests.value();
-    core.connections = shard.metrics.connections();
+    let core = Core {
+        cpu_us: shard.reactor.cpu_time().as_micros() as u64,
+        received_bytes: shard.metrics.bytes_received.value(),
+        sent_bytes: shard.metrics.bytes_sent.value(),
+        requests: shard.metrics.requests.value(),
+        connections: shard.metrics.connections(),
+        ..Core::default()
+    };
     core
 }
 

@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use ringlane_acl::Resource;
 use ringlane_batch::{Offset, PartitionIndex};
 use ringlane_client::remote::{
     CheckLogs, Describe, ListTopics, PollRestore, PollTakeOver, ProducerState, Restore,
@@ -16,7 +17,6 @@ use serde_json::json;
 use super::Failure;
 use crate::apis::{Request, errors, topics};
 use crate::partition::PartitionKey;
-use crate::security::Resource;
 use crate::shard::Shard;
 use crate::shard::tiering::TakeoverPlan;
 use crate::tiering::scans::{self, Polled};
@@ -101,9 +101,11 @@ pub(super) async fn poll_restore(
         Polled::Done(Ok(stored)) => tiering::restore::create(&request.shard, &call, stored).await,
         Polled::Done(Err(error)) => Err(error),
         Polled::Running(scanned) => {
-            let mut progress = RestoreProgress::default();
-            progress.partitions = scanned.partitions;
-            progress.partitions_read = scanned.partitions_read;
+            let progress = RestoreProgress {
+                partitions: scanned.partitions,
+                partitions_read: scanned.partitions_read,
+                ..RestoreProgress::default()
+            };
             return Ok(progress);
         }
     };

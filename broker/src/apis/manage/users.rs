@@ -1,5 +1,6 @@
 //! The calls that describe a SCRAM user, and that change a password with a period of grace.
 
+use ringlane_acl::{Principal, Resource};
 use ringlane_client::users::{Dependents, DescribeUser, RotatePassword, Salt, UserInfo};
 use ringlane_controller::{ClusterImage, MetadataLevel, RecordChange};
 use ringlane_sasl::scram::{Credential, Hash};
@@ -8,9 +9,9 @@ use serde_json::json;
 
 use super::{Failure, catch_up};
 use crate::apis::{Request, metadata_records};
+use crate::security::endpoints;
 use crate::security::sasl::tokens;
 use crate::security::sasl::users::{self, OLD_PASSWORDS_MAX};
-use crate::security::{Principal, Resource, endpoints};
 
 pub(super) async fn describe(request: &Request, call: DescribeUser) -> Result<UserInfo, Failure> {
     catch_up(request).await?;

@@ -6,19 +6,19 @@ use std::net::Ipv4Addr;
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_acl::matching;
+use ringlane_acl::{Operation, Principal, Resource, matching};
 use ringlane_client::webhooks::{
     BrokerDeliveries, CreateEndpoint, Deliveries, DescribeDeliveries, EndpointInfo, ListEndpoints,
     RevokeEndpoint, RotateEndpoint,
 };
-use ringlane_controller::{ClusterImage, MetadataLevel};
+use ringlane_controller::ClusterImage;
 use ringlane_rest::Endpoint;
 use ringlane_wire::ErrorCode;
 use serde_json::{Value, json};
 
 use super::{Failure, catch_up};
 use crate::apis::{Request, metadata_records};
-use crate::security::{Operation, Principal, Resource, Session, endpoints};
+use crate::security::{Session, endpoints};
 use crate::shard::{CONTROLLER_SHARD, Shard};
 
 /// How often a change starts over after a concurrent one.

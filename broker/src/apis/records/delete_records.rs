@@ -4,6 +4,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use ringlane_acl::{Operation, Resource};
 use ringlane_batch::Offset;
 use ringlane_controller::ClusterImage;
 use ringlane_reactor::{Queue, ShardId};
@@ -18,7 +19,6 @@ use serde_json::json;
 use crate::apis::scatter::{PartitionResult, scatter};
 use crate::apis::{Handled, Request, Started, topics};
 use crate::partition::{Partition, PartitionKey};
-use crate::security::{Operation, Resource};
 use crate::shard::Shard;
 use crate::tiering::{self, DeleteError};
 

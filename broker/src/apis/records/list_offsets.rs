@@ -4,6 +4,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use ringlane_acl::{Operation, Resource};
 use ringlane_batch::{LeaderEpoch, Offset, TimestampMs};
 use ringlane_controller::ClusterImage;
 use ringlane_reactor::{Queue, ShardId};
@@ -18,7 +19,6 @@ use ringlane_wire::messages::list_offsets::{
 use crate::apis::scatter::{PartitionResult, scatter};
 use crate::apis::{Handled, Request, error_versions, errors, topics};
 use crate::partition::PartitionKey;
-use crate::security::{Operation, Resource};
 use crate::shard::Shard;
 
 /// What a negative timestamp asks for.

@@ -3,6 +3,7 @@
 
 use std::cmp::Ordering;
 
+use ringlane_acl::{Operation, Resource};
 use ringlane_batch::{LeaderEpoch, PartitionIndex};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::offset_for_leader_epoch::{
@@ -12,7 +13,6 @@ use ringlane_wire::messages::offset_for_leader_epoch::{
 
 use crate::apis::{Handled, Request, scatter, topics};
 use crate::partition::PartitionKey;
-use crate::security::{Operation, Resource};
 use crate::shard::Shard;
 
 pub(crate) async fn handle(request: Request) -> Handled {

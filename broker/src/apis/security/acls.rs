@@ -1,12 +1,12 @@
 //! What the three ACL APIs share: their first checks, and the codes of filters.
 
+use ringlane_acl::{
+    AclFilter, Operation, PatternFilter, PatternType, Permission, Resource, ResourceType,
+};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::delete_acls::DeleteAclsFilter;
 
 use crate::apis::{Request, errors};
-use crate::security::{
-    AclFilter, Operation, PatternFilter, PatternType, Permission, Resource, ResourceType,
-};
 
 /// The most ACLs that one request creates or deletes, as in Kafka.
 pub(super) const CHANGES_MAX: usize = 10_000;

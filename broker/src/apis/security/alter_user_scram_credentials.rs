@@ -2,7 +2,7 @@
 //! One user's changes succeed or fail together. Deleting a user's last credential also revokes the
 //! user's delegation tokens and webhook endpoints.
 
-use ringlane_acl::matching;
+use ringlane_acl::{Operation, Principal, Resource, matching};
 use ringlane_controller::{ClusterImage, RecordChange};
 use ringlane_sasl::scram::{Credential, Hash, ITERATIONS_MAX, ITERATIONS_MIN};
 use ringlane_sorted::{SortedMap, SortedSet};
@@ -16,8 +16,8 @@ use tracing::info;
 
 use super::credentials::{catch_up, commit};
 use crate::apis::{Handled, Request};
+use crate::security::endpoints;
 use crate::security::sasl::{tokens, users};
-use crate::security::{Operation, Principal, Resource, endpoints};
 
 /// For a user name and for a salt.
 const FIELD_BYTES_MAX: usize = 1024;

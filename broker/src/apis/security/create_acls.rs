@@ -2,6 +2,7 @@
 //! exists succeeds.
 
 use ringlane_acl::matching::{self, NeverMatches};
+use ringlane_acl::{Acl, Operation, PatternType, Permission, ResourceType};
 use ringlane_controller::{RecordChange, RecordKind, RecordValue};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::create_acls::{
@@ -10,7 +11,7 @@ use ringlane_wire::messages::create_acls::{
 
 use super::acls::{self, CHANGES_MAX, Error, coded};
 use crate::apis::{Handled, Request, metadata_records};
-use crate::security::{Acl, Operation, PatternType, Permission, ResourceType, enforcement};
+use crate::security::enforcement;
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: CreateAclsRequest = request.decode()?;

@@ -1,5 +1,6 @@
 //! CreateDelegationToken (KIP-48): issues a token for the caller, or for another user (KIP-373).
 
+use ringlane_acl::{Operation, Principal, Resource};
 use ringlane_batch::TopicId;
 use ringlane_controller::{ClusterImage, RecordChange};
 use ringlane_reactor::Reactor;
@@ -12,7 +13,6 @@ use super::credentials::{ATTEMPTS_MAX, USER, check_token_session, commit, token_
 use crate::apis::{Handled, Request};
 use crate::security::sasl::tokens::{self, Token};
 use crate::security::sasl::users;
-use crate::security::{Operation, Principal, Resource};
 
 pub(in crate::apis) async fn handle(request: Request) -> Handled {
     let message: CreateDelegationTokenRequest = request.decode()?;

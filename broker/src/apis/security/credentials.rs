@@ -1,12 +1,12 @@
 //! What the handlers of SCRAM credentials and delegation tokens share.
 
-use ringlane_controller::{Extension, MetadataLevel, Outcome, RecordChange};
+use ringlane_acl::Resource;
+use ringlane_controller::{Extension, Outcome, RecordChange};
 use ringlane_wire::ErrorCode;
 use serde_json::json;
 
 use crate::apis::{Request, errors};
 use crate::cluster;
-use crate::security::Resource;
 use crate::security::sasl::tokens::{self, Tokens};
 
 /// The only type of principal that can own or renew a token.

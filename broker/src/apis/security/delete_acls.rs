@@ -1,5 +1,6 @@
 //! DeleteAcls (KIP-140, KIP-290): removes the ACLs that match any of the filters, atomically.
 
+use ringlane_acl::{Acl, AclIndex, Operation};
 use ringlane_controller::{RecordChange, RecordKind};
 use ringlane_sorted::SortedSet;
 use ringlane_wire::ErrorCode;
@@ -10,7 +11,6 @@ use ringlane_wire::messages::delete_acls::{
 
 use super::acls::{self, CHANGES_MAX, Error};
 use crate::apis::{Handled, Request, metadata_records};
-use crate::security::{Acl, AclIndex, Operation};
 
 /// What one filter selects.
 type Matches = Result<Vec<Acl>, Error>;

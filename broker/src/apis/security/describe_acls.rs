@@ -1,5 +1,6 @@
 //! DescribeAcls (KIP-140, KIP-290): the ACLs in force on this broker that match a filter.
 
+use ringlane_acl::{Acl, Operation};
 use ringlane_wire::messages::delete_acls::DeleteAclsFilter;
 use ringlane_wire::messages::describe_acls::{
     AclDescription, DescribeAclsRequest, DescribeAclsResource, DescribeAclsResponse,
@@ -7,7 +8,6 @@ use ringlane_wire::messages::describe_acls::{
 
 use super::acls;
 use crate::apis::{Handled, Request};
-use crate::security::{Acl, Operation};
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: DescribeAclsRequest = request.decode()?;

@@ -1,5 +1,6 @@
 //! DescribeDelegationToken (KIP-48): the tokens that the caller may see, with their passwords.
 
+use ringlane_acl::{Operation, Principal, Resource};
 use ringlane_sorted::SortedSet;
 use ringlane_wire::messages::describe_delegation_token::{
     DescribeDelegationTokenRequest, DescribeDelegationTokenResponse, DescribedDelegationToken,
@@ -9,7 +10,6 @@ use ringlane_wire::messages::describe_delegation_token::{
 use super::credentials::{USER, token_settings};
 use crate::apis::{Handled, Request};
 use crate::security::sasl::tokens::Token;
-use crate::security::{Operation, Principal, Resource};
 
 pub(in crate::apis) async fn handle(request: Request) -> Handled {
     let message: DescribeDelegationTokenRequest = request.decode()?;

@@ -1,5 +1,6 @@
 //! DescribeUserScramCredentials (KIP-554): users' mechanisms and iterations, never salts or keys.
 
+use ringlane_acl::{Operation, Resource};
 use ringlane_controller::ClusterImage;
 use ringlane_sasl::scram::Hash;
 use ringlane_sorted::SortedMap;
@@ -11,7 +12,6 @@ use ringlane_wire::messages::describe_user_scram_credentials::{
 
 use crate::apis::{Handled, Request};
 use crate::security::sasl::users;
-use crate::security::{Operation, Resource};
 
 pub(in crate::apis) async fn handle(request: Request) -> Handled {
     let message: DescribeUserScramCredentialsRequest = request.decode()?;

@@ -1,7 +1,9 @@
 //! AlterShareGroupOffsets (KIP-932): sets the start offsets of a share group without members. It
 //! discards the delivery counts and acknowledgements of these partitions.
 
+use ringlane_acl::{Operation, Resource};
 use ringlane_batch::{PartitionIndex, TopicId};
+use ringlane_coordinator::group::Error;
 use ringlane_share::state::UNRESOLVED;
 use ringlane_sorted::SortedMap;
 use ringlane_wire::messages::alter_share_group_offsets::{
@@ -15,8 +17,6 @@ use serde_json::json;
 use crate::apis::groups::share_state;
 use crate::apis::{Handled, Request, topics};
 use crate::cluster::features;
-use crate::group::Error;
-use crate::security::{Operation, Resource};
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: AlterShareGroupOffsetsRequest = request.decode()?;

@@ -1,6 +1,8 @@
 //! DeleteShareGroupOffsets (KIP-932): makes a share group without members forget topics.
 
+use ringlane_acl::{Operation, Resource};
 use ringlane_batch::TopicId;
+use ringlane_coordinator::group::Error;
 use ringlane_wire::messages::delete_share_group_offsets::{
     DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse,
     DeleteShareGroupOffsetsResponseTopic as DeletedTopic,
@@ -11,8 +13,6 @@ use serde_json::json;
 use crate::apis::groups::share_state;
 use crate::apis::{Handled, Request, topics};
 use crate::cluster::features;
-use crate::group::Error;
-use crate::security::{Operation, Resource};
 
 const NO_OFFSETS: &str = "The share group has no offsets for this topic.";
 

@@ -2,9 +2,11 @@
 
 use std::rc::Rc;
 
+use ringlane_acl::{Operation, Resource};
 use ringlane_batch::{Offset, PartitionIndex};
 use ringlane_controller::Topic;
-use ringlane_share::state::{Operation::Summarize, Response, State};
+use ringlane_share::state::Operation::Summarize;
+use ringlane_share::state::{Response, State};
 use ringlane_sorted::SortedSet;
 use ringlane_wire::messages::describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup as RequestedGroup,
@@ -18,7 +20,6 @@ use super::log_bounds;
 use crate::apis::groups::share_state;
 use crate::apis::{Handled, Request};
 use crate::cluster::features;
-use crate::security::{Operation, Resource};
 use crate::shard::Shard;
 use crate::share::persister;
 

@@ -4,6 +4,7 @@ use std::future::ready;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use ringlane_acl::{Operation, Resource};
 use ringlane_controller::{ClusterImage, Topic};
 use ringlane_reactor::{Queue, ShardId, oneshot};
 use ringlane_share::sessions::{INITIAL_EPOCH, Session, SessionKey, SessionRequest};
@@ -12,7 +13,6 @@ use ringlane_wire::ErrorCode;
 use crate::apis::{Request, topics};
 use crate::cluster::features;
 use crate::partition::PartitionKey;
-use crate::security::{Operation, Resource};
 use crate::shard::Shard;
 use crate::share::task;
 

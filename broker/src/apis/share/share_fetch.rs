@@ -4,6 +4,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use ringlane_acl::{Operation, Resource};
 use ringlane_batch::{PartitionIndex, TopicId};
 use ringlane_reactor::{Instant, race};
 use ringlane_share::partition::Owner;
@@ -19,7 +20,6 @@ use crate::apis::peer::Stage;
 use crate::apis::{Answer, Handled, Request, Started, spans, topics};
 use crate::partition::{Batches, PartitionKey};
 use crate::quota::QuotaKind;
-use crate::security::{Operation, Resource};
 use crate::shard::Shard;
 use crate::shard::memory::MemoryReservation;
 use crate::shard::share::ShareSettings;

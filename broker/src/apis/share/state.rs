@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
+use ringlane_acl::Operation::ClusterAction;
+use ringlane_acl::Resource;
 use ringlane_batch::{PartitionIndex, TopicId};
 use ringlane_share::state::{Operation, State, StateKey};
 use ringlane_wire::{ErrorCode, Uuid};
 
 use crate::apis::{Answer, Handled, Request, Started};
 use crate::cluster::features;
-use crate::security::Operation::ClusterAction;
-use crate::security::Resource;
 use crate::shard::Reply;
 use crate::share::persister;
 

@@ -2,19 +2,19 @@
 
 use std::rc::Rc;
 
+use ringlane_client_metrics::{ClientFacts, Instances, Subscription, Wanted, subscriptions_in};
 use ringlane_reactor::Instant;
 use ringlane_wire::{ErrorCode, Uuid};
 
 use crate::apis::Request;
-use crate::client_metrics::{self, ClientFacts, Instances, Subscription, Wanted, subscriptions_in};
 use crate::shard::{Shard, home_of};
 
 /// Kafka's code for a refusal.
-pub(crate) fn code(refused: client_metrics::Refused) -> ErrorCode {
+pub(crate) fn code(refused: ringlane_client_metrics::Refused) -> ErrorCode {
     match refused {
-        client_metrics::Refused::TooEarly => ErrorCode::THROTTLING_QUOTA_EXCEEDED,
-        client_metrics::Refused::Ended => ErrorCode::INVALID_REQUEST,
-        client_metrics::Refused::UnknownSubscription => ErrorCode::UNKNOWN_SUBSCRIPTION_ID,
+        ringlane_client_metrics::Refused::TooEarly => ErrorCode::THROTTLING_QUOTA_EXCEEDED,
+        ringlane_client_metrics::Refused::Ended => ErrorCode::INVALID_REQUEST,
+        ringlane_client_metrics::Refused::UnknownSubscription => ErrorCode::UNKNOWN_SUBSCRIPTION_ID,
     }
 }
 
@@ -43,5 +43,5 @@ pub(crate) fn wanted(request: &Request, instance: Uuid) -> Wanted {
     let software = peer.software.borrow();
     let facts =
         ClientFacts([&id, &request.client_id, &software.name, &software.version, &host, &port]);
-    client_metrics::wanted(&subscriptions, &facts, instance)
+    ringlane_client_metrics::wanted(&subscriptions, &facts, instance)
 }

@@ -1,11 +1,11 @@
 //! PushTelemetry (KIP-714): takes a client's own metrics, for the page that Prometheus reads.
 
+use ringlane_client_metrics::{PushError, read_matching};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::{PushTelemetryRequest, PushTelemetryResponse};
 
 use super::client_metrics;
 use crate::apis::{Handled, Request};
-use crate::client_metrics::{PushError, read_matching};
 
 /// A push may decompress to so many times `telemetry.max.bytes`.
 const EXPANSION_MAX: usize = 16;

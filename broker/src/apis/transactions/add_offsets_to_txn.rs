@@ -1,5 +1,8 @@
 //! AddOffsetsToTxn (KIP-98): the offsets of a group belong to a transaction.
 
+use ringlane_acl::{Operation, Resource};
+use ringlane_coordinator::group::RequestToken;
+use ringlane_coordinator::transaction::{AddRequest, TransactionVersion};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::add_offsets_to_txn::{
     AddOffsetsToTxnRequest, AddOffsetsToTxnResponse,
@@ -7,9 +10,6 @@ use ringlane_wire::messages::add_offsets_to_txn::{
 
 use crate::apis::{Handled, Request, coordinators, error_versions, transactions};
 use crate::coordinator::{OFFSETS_TOPIC, partition_of};
-use crate::group::RequestToken;
-use crate::security::{Operation, Resource};
-use crate::transaction::{AddRequest, TransactionVersion};
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: AddOffsetsToTxnRequest = request.decode()?;

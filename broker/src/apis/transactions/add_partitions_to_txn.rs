@@ -3,7 +3,10 @@
 
 use std::rc::Rc;
 
+use ringlane_acl::{Operation, Resource};
 use ringlane_batch::PartitionIndex;
+use ringlane_coordinator::group::{Producer, RequestToken};
+use ringlane_coordinator::transaction::{AddRequest, Partitions, TransactionVersion};
 use ringlane_reactor::Queue;
 use ringlane_sorted::SortedSet;
 use ringlane_wire::ErrorCode;
@@ -13,10 +16,7 @@ use ringlane_wire::messages::add_partitions_to_txn::{
 };
 
 use crate::apis::{Handled, Request, Started, error_versions, topics, transactions};
-use crate::group::{Producer, RequestToken};
-use crate::security::{Operation, Resource};
 use crate::shard::Shard;
-use crate::transaction::{AddRequest, Partitions, TransactionVersion};
 
 /// The first version for brokers, with several transactions.
 const BROKERS_FROM: i16 = 4;

@@ -1,6 +1,7 @@
 //! DescribeProducers (KIP-664): the producers that a replica remembers, and their open
 //! transactions. Followers respond too.
 
+use ringlane_acl::{Operation, Resource};
 use ringlane_batch::PartitionIndex;
 use ringlane_storage::ProducerEntry;
 use ringlane_wire::ErrorCode;
@@ -10,7 +11,6 @@ use ringlane_wire::messages::describe_producers::{
 };
 
 use crate::apis::{Handled, Request, scatter, topics};
-use crate::security::{Operation, Resource};
 use crate::shard::Shard;
 
 pub(crate) async fn handle(request: Request) -> Handled {

@@ -1,13 +1,13 @@
 //! DescribeTransactions (KIP-664): the state of transactions, by transactional id.
 
+use ringlane_acl::{Operation, Resource};
+use ringlane_coordinator::transaction::{DescribedTransaction, Effects, Transactions};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::describe_transactions::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, TopicData, TransactionState,
 };
 
 use crate::apis::{Handled, Request, coordinators, transactions};
-use crate::security::{Operation, Resource};
-use crate::transaction::{DescribedTransaction, Effects, Transactions};
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: DescribeTransactionsRequest = request.decode()?;

@@ -1,13 +1,15 @@
 //! EndTxn (KIP-98): commits or aborts a transaction. From version 5 on its answer has the producer's
 //! next epoch (KIP-890).
 
+use ringlane_acl::{Operation, Resource};
+use ringlane_coordinator::group::{Producer, RequestToken};
+use ringlane_coordinator::transaction::{
+    Answer, EndRequest, TransactionResult, TransactionVersion, Transactions,
+};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
 
 use crate::apis::{Handled, Request, error_versions, transactions};
-use crate::group::{Producer, RequestToken};
-use crate::security::{Operation, Resource};
-use crate::transaction::{Answer, EndRequest, TransactionResult, TransactionVersion, Transactions};
 
 /// The first version whose clients take another epoch for the next transaction.
 const NEW_EPOCH_FROM: i16 = 5;

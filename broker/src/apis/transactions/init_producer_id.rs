@@ -1,14 +1,14 @@
 //! InitProducerId (KIP-98, KIP-360): an id for an idempotent producer, or the next epoch of a
 //! transactional one.
 
+use ringlane_acl::{Operation, Resource};
+use ringlane_coordinator::group::{Producer, RequestToken};
+use ringlane_coordinator::transaction::{Answer, InitRequest, Transactions};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 
 use crate::apis::{Handled, Request, error_versions, transactions};
 use crate::cluster::producer_ids;
-use crate::group::{Producer, RequestToken};
-use crate::security::{Operation, Resource};
-use crate::transaction::{Answer, InitRequest, Transactions};
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: InitProducerIdRequest = request.decode()?;

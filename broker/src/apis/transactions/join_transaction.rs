@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use ringlane_batch::PartitionIndex;
 use ringlane_controller::BrokerId;
+use ringlane_coordinator::group::{Producer, RequestToken};
+use ringlane_coordinator::transaction::{AddRequest, Partitions, TransactionVersion};
 use ringlane_reactor::{Backoff, Either, Queue, oneshot, race};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::AddPartitionsToTxnRequest;
@@ -16,10 +18,8 @@ use ringlane_wire::messages::add_partitions_to_txn::{
 
 use super::{add, verify};
 use crate::coordinator::{TRANSACTIONS_TOPIC, partition_of};
-use crate::group::{Producer, RequestToken};
 use crate::peers;
 use crate::shard::{Shard, WaitingJoin};
-use crate::transaction::{AddRequest, Partitions, TransactionVersion};
 
 /// How long a broker tries again while another change of the transactional id is under way. Most
 /// end with one write to the disk.

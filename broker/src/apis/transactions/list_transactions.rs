@@ -3,16 +3,16 @@
 use std::rc::Rc;
 
 use regex::Regex;
+use ringlane_acl::{Operation, Resource};
 use ringlane_batch::ProducerId;
+use ringlane_coordinator::transaction::{Effects, ListFilter, ListedTransaction};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::list_transactions::{
     ListTransactionsRequest, ListTransactionsResponse, TransactionState,
 };
 
 use crate::apis::{Handled, Request};
-use crate::security::{Operation, Resource};
 use crate::shard::Shard;
-use crate::transaction::{Effects, ListFilter, ListedTransaction};
 
 /// What a client wants listed.
 #[derive(Clone)]
@@ -30,7 +30,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
         |error_code| request.answer(&ListTransactionsResponse { error_code, ..Default::default() });
     let pattern = message.transactional_id_pattern.filter(|pattern| !pattern.is_empty());
     let pattern =
-        pattern.map(|pattern| crate::config::pattern::compile(pattern).ok_or(())).transpose();
+        pattern.map(|pattern| ringlane_config::pattern::compile(pattern).ok_or(())).transpose();
     let Ok(pattern) = pattern else {
         return refuse(ErrorCode::INVALID_REGULAR_EXPRESSION);
     };

@@ -15,13 +15,15 @@ pub(super) mod write_txn_markers;
 use std::rc::Rc;
 
 use ringlane_batch::{ProducerEpoch, ProducerId};
+use ringlane_coordinator::group::{Now, Producer, RequestToken};
+use ringlane_coordinator::transaction::{
+    AddRequest, Answer, Effects, Partitions, TransactionError, Transactions,
+};
 use ringlane_wire::ErrorCode;
 
 use super::coordinators;
 use crate::coordinator::{Coordinator, Coordinators};
-use crate::group::{Now, Producer, RequestToken};
 use crate::shard::Shard;
-use crate::transaction::{AddRequest, Answer, Effects, Partitions, TransactionError, Transactions};
 
 /// Kafka's code for a refusal.
 pub(super) fn code(error: TransactionError) -> ErrorCode {

@@ -1,6 +1,7 @@
 //! WriteTxnMarkers (KIP-98): ends transactions in the partitions that this broker leads. It is sent
 //! by transaction coordinators, and by administrators who abort a hanging transaction (KIP-664).
 
+use ringlane_acl::{Operation, Resource};
 use ringlane_batch::PartitionIndex;
 use ringlane_storage::TransactionVersion;
 use ringlane_wire::ErrorCode;
@@ -12,7 +13,6 @@ use serde_json::json;
 
 use crate::apis::{Answer, Handled, Request, Started, transactions};
 use crate::markers::{self, Marker};
-use crate::security::{Operation, Resource};
 
 /// The client id of the inter-broker client.
 const BROKER_CLIENT_ID: &str = "ringlane";

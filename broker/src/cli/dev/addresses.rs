@@ -4,9 +4,9 @@
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use ringlane::config::http::HttpListener;
-use ringlane_cli::failure::Failure;
-use ringlane_cli::output::tell;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::tell;
+use ringlane_config::http::HttpListener;
 use ringlane_reactor::{AddressReservation, reserve_address, reserve_port};
 
 pub(super) const DEFAULT_PORT: u16 = 9092;

@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use ringlane_cli::failure::Failure;
-use ringlane_cli::output::tell;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::tell;
 use ringlane_reactor::{AbandonedDirectory, ClaimedDirectory, host_files};
 
 const PREFIX: &str = "ringlane-dev";

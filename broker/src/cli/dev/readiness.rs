@@ -3,10 +3,10 @@
 use std::path::Path;
 use std::time::Duration;
 
-use ringlane_cli::connect::run_on_shard;
-use ringlane_cli::failure::Failure;
-use ringlane_cli::output::{print_line, tell};
 use ringlane_client::{Client, ClientConfig};
+use ringlane_command::connect::run_on_shard;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{print_line, tell};
 use ringlane_reactor::{Backoff, Either, Reactor, race};
 use serde_json::{Value, json};
 

@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 use std::process::{Command, ExitStatus};
 use std::time::Duration;
 
-use ringlane::config::FROM_ENV;
-use ringlane_cli::failure::Failure;
-use ringlane_cli::output::tell;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::tell;
+use ringlane_config::FROM_ENV;
 use ringlane_reactor::{ChildEvent, Children, termination_requested};
 
 use super::parent::Parent;

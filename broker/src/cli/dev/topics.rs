@@ -2,9 +2,9 @@
 
 use std::str::FromStr;
 
-use ringlane_cli::failure::Failure;
 use ringlane_client::route::{self, Target};
 use ringlane_client::{Client, Error, Position};
+use ringlane_command::failure::Failure;
 use ringlane_controller::topic_name;
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::create_topics::CreatableTopic;

@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use ringlane::config::BrokerConfig;
-use ringlane_cli::failure::Failure;
+use ringlane_command::failure::Failure;
+use ringlane_config::BrokerConfig;
 use tracing::warn;
 
 use super::directories;

@@ -3,8 +3,8 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use ringlane::config::BrokerConfig;
-use ringlane_cli::failure::Failure;
+use ringlane_command::failure::Failure;
+use ringlane_config::BrokerConfig;
 use ringlane_reactor::{Account, host_files};
 
 const LOCK: &str = ".lock";

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use ringlane::config::BrokerConfig;
+use ringlane_config::BrokerConfig;
 
 /// Returns the warning for the listener `name`, which is bound to `address`.
 pub(super) fn warning(
@@ -59,7 +59,7 @@ fn map_with_tls(config: &BrokerConfig, listener: &str) -> String {
 fn the_lines_of_the_warning_close_the_listener() {
     let warn = |settings: &[&str], address: &str| {
         let settings: Vec<String> = settings.iter().map(ToString::to_string).collect();
-        let config = ringlane::config::load(None, &settings).expect("valid").config;
+        let config = ringlane_config::load(None, &settings).expect("valid").config;
         warning(&config, "PLAINTEXT", address.parse().expect("an address"), false)
     };
     assert_eq!(warn(&[], "127.0.0.1:1").or(warn(&[], "[::1]:1")), None);

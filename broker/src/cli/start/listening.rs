@@ -4,9 +4,9 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use ringlane::config::{BrokerConfig, Endpoint, Served};
 use ringlane::server::ListenerAddresses;
-use ringlane_cli::failure::Failure;
+use ringlane_command::failure::Failure;
+use ringlane_config::{BrokerConfig, Endpoint, Served};
 use ringlane_controller::Quorum;
 use ringlane_reactor::{AddressReservation, hostname, reserve_address, reserve_port, resolve_all};
 use tracing::warn;

@@ -3,8 +3,8 @@
 use std::io::{self, IsTerminal};
 use std::sync::Arc;
 
-use ringlane::loggers::LogFilter;
-use ringlane_cli::escape::OneLine;
+use ringlane_command::escape::OneLine;
+use ringlane_config::loggers::LogFilter;
 use ringlane_reactor::{LogEnd, LogOutput};
 use tracing::{Event, Subscriber};
 use tracing_subscriber::field::RecordFields;

@@ -4,7 +4,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use ringlane::config::BrokerConfig;
+use ringlane_config::BrokerConfig;
 use ringlane_reactor::{
     Queue, Reactor, ShardId, allowed_cpus, cpu_quota, process_cpus, shards_fitting,
 };

@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
-use ringlane::config::{BrokerConfig, Loaded};
 use ringlane::server::{Prospect, check_security, check_startup};
-use ringlane_cli::connect::run_on_shard;
-use ringlane_cli::failure::Failure;
-use ringlane_cli::output::print_line;
+use ringlane_command::connect::run_on_shard;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::print_line;
+use ringlane_config::{BrokerConfig, Loaded};
 use ringlane_reactor::{Account, FileOwner};
 
 use super::{Placement, Start, check_host, checks, directories, listening, sources};

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use ringlane::config::{self, Environment, Loaded};
+use ringlane_config::{self, Environment, Loaded};
 use ringlane_reactor::read_small;
 
 const FILE_BYTES_MAX: u64 = 16 << 20;
@@ -41,7 +41,7 @@ pub(in crate::cli) fn load(path: Option<&Path>, arguments: &[String]) -> Result<
     }
     let [defaults, file] = [&defaults, &file]
         .map(|file| file.as_ref().map(|(name, content)| (name.as_str(), content.as_slice())));
-    config::load_with_environment(defaults, file, &environment, arguments)
+    ringlane_config::load_with_environment(defaults, file, &environment, arguments)
         .map_err(|error| error.to_string())
 }
 

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use ringlane_cli::output;
+use ringlane_command::output;
 use ringlane_reactor::{Queue, Reactor, notify_service_manager};
 use tracing::warn;
 

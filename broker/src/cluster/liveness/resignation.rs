@@ -6,9 +6,7 @@ use std::time::Duration;
 
 use ringlane_balancer::health::DescribeCondition;
 use ringlane_batch::PartitionIndex;
-use ringlane_controller::{
-    BrokerId, ClusterImage, MetadataLevel, Partition, PartitionId, ReplicaFault, slack_of,
-};
+use ringlane_controller::{BrokerId, ClusterImage, Partition, PartitionId, ReplicaFault, slack_of};
 use ringlane_reactor::{join_all, race};
 use tracing::warn;
 

@@ -11,16 +11,16 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
+use header::{Header, InvalidHeader, V1_SIGNATURE, V2_SIGNATURE};
+use ringlane_config::proxies::TRUSTED_PROXIES;
 use ringlane_reactor::{Either, Stream as Socket, oneshot, race};
 use ringlane_wire::FrameError;
 use tracing::{debug, info};
 
 use super::admission::{LOGIN_TIMEOUT, LoginLimits};
 use super::limits::{self, Route, Ticket};
-use crate::config::proxies::TRUSTED_PROXIES;
 use crate::quota::connection_limits::Refusal;
 use crate::shard::Shard;
-use header::{Header, InvalidHeader, V1_SIGNATURE, V2_SIGNATURE};
 
 /// A shard may accept a whole backlog from each of its sockets before it reads a header.
 const AWAITED_BACKLOGS_MAX: usize = 4;

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use ringlane_config::log_claim::is_missing;
 use ringlane_controller::ClusterImage;
 use ringlane_storage::LogKey;
 
 use super::decision::{self, Verdict, WrongName};
-use crate::logs::misnamed::{is_missing, logs_in, take_misnamed};
+use crate::logs::misnamed::{logs_in, take_misnamed};
 use crate::logs::recovery::OpenDirectory;
 
 /// Returns the logs that exist only under a wrong name, each with the reason to keep it offline.

@@ -13,8 +13,7 @@ use std::time::Duration;
 
 use ringlane_batch::TopicId;
 use ringlane_controller::{
-    BrokerId, ClusterImage, Extension, MetadataLevel, RecordChange, RecordKind, RecordValue,
-    TopicDelta,
+    BrokerId, ClusterImage, Extension, RecordChange, RecordKind, RecordValue, TopicDelta,
 };
 use ringlane_reactor::{Disk, race};
 use ringlane_sorted::SortedMap;

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use ringlane_batch::PartitionIndex;
 use ringlane_controller::{
-    ClusterImage, Command, CommandError, ControllerError, Extension, MetadataLevel, Outcome,
-    ReplicaRelease, StaleReplicas,
+    ClusterImage, Command, CommandError, ControllerError, Extension, Outcome, ReplicaRelease,
+    StaleReplicas,
 };
 use ringlane_reactor::Disk;
 use ringlane_sorted::SortedSet;

@@ -7,7 +7,7 @@
 use std::rc::Rc;
 
 use ringlane_batch::Offset;
-use ringlane_controller::{Extension, MetadataLevel, ReplicaFault, ReplicaRelease};
+use ringlane_controller::{Extension, ReplicaFault, ReplicaRelease};
 use ringlane_storage::{DamagedRange, Log, LogManager, Patch, partition_directory_name};
 use tracing::{info, warn};
 

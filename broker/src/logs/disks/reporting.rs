@@ -5,8 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_controller::{
-    BrokerId, ClusterImage, CoreIndex, Extension, FaultReport, MetadataLevel, PartitionId,
-    ReplicaFault,
+    BrokerId, ClusterImage, Extension, FaultReport, PartitionId, ReplicaFault, ShardIndex,
 };
 use ringlane_reactor::race;
 use ringlane_storage::partition_directory_name;
@@ -81,7 +80,7 @@ fn due_commands(shard: &Shard, image: &ClusterImage) -> Vec<Extension> {
         shard.partitions.find(*key).map_or(is_here, |it| it.log.log_end().offset() < *end)
     });
     let faults = assess_all(shard, image);
-    let core = CoreIndex(shard.reactor.shard().0);
+    let core = ShardIndex(shard.reactor.shard().0);
     let report = FaultReport { broker: own.id, epoch: own.epoch, core, faults };
     let report = report.is_due(image).then_some(Extension::ReportFaults(report));
     let mut transfers = shard.logs.disks.transfers.borrow_mut();

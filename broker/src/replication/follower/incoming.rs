@@ -6,7 +6,6 @@ use std::rc::Rc;
 
 use bytes::BytesMut;
 use ringlane_batch::{BatchView, LogEndOffset, Offset};
-use ringlane_isr::LogSummary;
 use ringlane_reactor::Queue;
 use ringlane_storage::{AppendError, BatchBuffer, CopySource, Origin, StorageError};
 use tracing::{info, warn};

@@ -9,7 +9,6 @@ use base64::prelude::BASE64_STANDARD;
 use ringlane_batch::Offset;
 use ringlane_client::manage::{self, Call};
 use ringlane_client::remote::ProducerState;
-use ringlane_controller::MetadataLevel;
 use ringlane_wire::messages::ManageRequest;
 
 use crate::partition::Partition;

@@ -4,9 +4,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use ringlane_config::BrokerConfig;
 use ringlane_reactor::{Disk, File, OpenOptions};
-
-use crate::config::BrokerConfig;
 
 /// Where the audit log is. The file is opened for each write, so that other programs may move it.
 pub(crate) struct AuditFile {

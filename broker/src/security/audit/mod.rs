@@ -10,18 +10,17 @@ use std::cell::{Cell, RefCell};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::time::Duration;
 
+pub(crate) use file::AuditFile;
+pub(crate) use queue::Event;
+use queue::{EventQueue, Kind, clip};
 use ringlane_acl::{Acl, Operation, Resource};
+use ringlane_config::BrokerConfig;
 use ringlane_reactor::{Instant, Reactor};
 use ringlane_wire::ErrorCode;
 use serde_json::{Value, json};
 use tracing::info;
 
-use crate::config::BrokerConfig;
 use crate::security::Session;
-
-pub(crate) use file::AuditFile;
-pub(crate) use queue::Event;
-use queue::{EventQueue, Kind, clip};
 
 /// The broker's own log gets at most one denial of each shard in this time.
 const DENIAL_LOG_INTERVAL: Duration = Duration::from_secs(1);

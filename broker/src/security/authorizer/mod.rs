@@ -8,13 +8,12 @@ mod tests;
 use std::cell::RefCell;
 use std::sync::Arc;
 
+use cache::Cache;
 use ringlane_acl::{Acl, AclIndex, Decision, Operation, Operations, Policy, Resource, Subject};
+use ringlane_config::BrokerConfig;
 use ringlane_controller::{ClusterImage, RecordKind, RecordTable};
 
-use crate::config::BrokerConfig;
 use crate::security::Session;
-
-use cache::Cache;
 
 /// The ACLs at one point in time.
 #[derive(Clone, Default)]

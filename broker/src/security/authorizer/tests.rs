@@ -4,11 +4,9 @@ use std::collections::BTreeSet;
 
 use proptest::prelude::*;
 use proptest::sample::select;
+use ringlane_acl::{AclFilter, InvalidAcl, PatternFilter, PatternType, Permission, ResourceType};
 
 use super::*;
-use crate::security::{
-    AclFilter, InvalidAcl, PatternFilter, PatternType, Permission, ResourceType,
-};
 
 /// Reads `permission user host operation topic`. A topic that ends in `+` is a prefix.
 fn acl(text: &str) -> Acl {

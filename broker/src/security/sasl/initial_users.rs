@@ -8,6 +8,7 @@ use std::collections::btree_map::Entry;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use ringlane_config::BrokerConfig;
 use ringlane_controller::{ClusterImage, RecordChange, RecordKind, RecordValue};
 use ringlane_properties::{PropertyError, Secret};
 use ringlane_reactor::Reactor;
@@ -16,7 +17,6 @@ use ringlane_sasl::scram::{Credential, Hash, ITERATIONS_MAX, ITERATIONS_MIN};
 
 use super::jaas;
 use super::users::{self, Passwords};
-use crate::config::BrokerConfig;
 
 const SETTING: &str = "ringlane.sasl.scram.initial.users";
 const SYNTAX: &str = "expected a comma-separated list of SCRAM-SHA-256=[name=NAME,password=TEXT] \

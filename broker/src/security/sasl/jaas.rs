@@ -2,13 +2,12 @@
 
 use std::path::Path;
 
+use ringlane_config::BrokerConfig;
 use ringlane_properties::{Properties, PropertyError};
 use ringlane_reactor::read_small;
 use ringlane_sasl::Mechanism;
 use ringlane_sasl::jaas::{self, Module};
 use ringlane_sasl::oauth::strimzi::LOGIN_HANDLER;
-
-use crate::config::BrokerConfig;
 
 const CONFIG: &str = "sasl.jaas.config";
 const FILE: &str = "ringlane.sasl.jaas.file";

@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ringlane_config::BrokerConfig;
 use ringlane_properties::{Properties, PropertyError};
 use ringlane_reactor::{Backoff, Instant, Notify, Queue, Reactor, Task};
 use ringlane_sasl::jaas::Module;
@@ -18,7 +19,6 @@ use tracing::warn;
 
 use super::jaas;
 use super::strimzi::server_module;
-use crate::config::BrokerConfig;
 
 pub(super) const URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
 

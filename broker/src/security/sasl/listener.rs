@@ -4,6 +4,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ringlane_config::BrokerConfig;
 use ringlane_properties::{Properties, PropertyError};
 use ringlane_reactor::Reactor;
 use ringlane_reactor::gssapi::{self, Identity};
@@ -16,7 +17,6 @@ use tracing::warn;
 
 use super::strimzi::Strimzi;
 use super::{jaas, jwks};
-use crate::config::BrokerConfig;
 
 const MECHANISMS: &str = "sasl.enabled.mechanisms";
 const RULES: &str = "sasl.kerberos.principal.to.local.rules";

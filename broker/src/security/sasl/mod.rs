@@ -12,17 +12,15 @@ pub(crate) mod users;
 use std::cell::OnceCell;
 use std::rc::Rc;
 
-use ringlane_properties::PropertyError;
-use ringlane_reactor::{Notify, Reactor};
-use ringlane_sasl::Mechanism;
-use ringlane_sorted::SortedMap;
-
-use crate::config::BrokerConfig;
-
 use initial_users::InitialUsers;
 pub(crate) use jaas::{client_properties, own_mechanism_setting};
 use jwks::KeySource;
 pub(crate) use listener::{Enabled, Kerberos, Listener, Verifier};
+use ringlane_config::BrokerConfig;
+use ringlane_properties::PropertyError;
+use ringlane_reactor::{Notify, Reactor};
+use ringlane_sasl::Mechanism;
+use ringlane_sorted::SortedMap;
 pub(crate) use strimzi::Strimzi;
 use tokens::Tokens;
 

@@ -3,9 +3,8 @@
 //! A service must not open a way around authentication. So it uses a listener without a login only
 //! if no listener has one, or if the operator names it.
 
+use ringlane_config::BrokerConfig;
 use ringlane_sasl::Mechanism;
-
-use crate::config::BrokerConfig;
 
 const SETTING: &str = "ringlane.http.broker.listener.name";
 
@@ -74,7 +73,7 @@ fn an_open_listener_never_replaces_a_login_by_default() {
              inter.broker.listener.name=INTERNAL\n\
              listener.security.protocol.map=INTERNAL:PLAINTEXT,CLIENT:{protocol}\n{more}"
         );
-        let config = crate::config::load(Some(("test", text.as_bytes())), &[]).unwrap().config;
+        let config = ringlane_config::load(Some(("test", text.as_bytes())), &[]).unwrap().config;
         choose(&config).map(|access| access.listener).unwrap_or_default()
     };
     let scram = "sasl.enabled.mechanisms=GSSAPI,SCRAM-SHA-256";

@@ -7,21 +7,22 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ringlane_client::Dialer;
+use ringlane_acl::{Operation, Resource};
+use ringlane_config::BrokerConfig;
+use ringlane_config::http::{HttpListener, TLS_LISTENER};
 use ringlane_http::http::StatusCode;
 use ringlane_reactor::{AddressReservation, LocalFuture, Queue, race};
 use ringlane_registry::client::Client as RegistryClient;
 use ringlane_rest::{Budgets, Config, Endpoint, Forwarded, Host, Identity, Proxy, Reply};
 use ringlane_service::Sessions;
+use ringlane_transport::Dialer;
 use tracing::warn;
 
 use super::{Service, join_address};
 use crate::apis::manage::rest::serve_on_its_shard;
-use crate::config::BrokerConfig;
-use crate::config::http::{HttpListener, TLS_LISTENER};
 use crate::connection::delegation;
 use crate::peers;
-use crate::security::{Operation, Resource, Session, certificates, endpoints};
+use crate::security::{Session, certificates, endpoints};
 use crate::server::{ListenerAddresses, tasks};
 use crate::shard::{CONTROLLER_SHARD, Shard};
 use crate::start_error::{StartError, failed};

@@ -5,12 +5,13 @@ use std::fmt::Display;
 use std::rc::Rc;
 use std::time::Duration;
 
+use ringlane_config::BrokerConfig;
+use ringlane_config::http::TLS_LISTENER;
+use ringlane_properties::Properties;
 use ringlane_reactor::{Instant, Reactor};
-use ringlane_transport::{Properties, TlsContext, TlsRole, TlsSource};
+use ringlane_transport::{TlsContext, TlsRole, TlsSource};
 use tracing::{error, info, warn};
 
-use crate::config::BrokerConfig;
-use crate::config::http::TLS_LISTENER;
 use crate::security::certificates;
 use crate::shard::{Shard, TlsStatus};
 use crate::start_error::{StartError, failed};

@@ -4,17 +4,17 @@ mod keys;
 
 use std::rc::Rc;
 
+use keys::Keys;
+use ringlane_config::BrokerConfig;
+use ringlane_config::http::TLS_LISTENER;
 use ringlane_controller::Quorum;
 use ringlane_reactor::{LocalFuture, Queue, Reactor, Task};
 use ringlane_sorted::SortedMap;
 use ringlane_transport::{Dialer, TlsContext};
 
-use crate::config::BrokerConfig;
-use crate::config::http::TLS_LISTENER;
 use crate::security::sasl::{Sasl, client_properties, own_mechanism_setting};
 use crate::shard::Shard;
 use crate::start_error::{StartError, failed};
-use keys::Keys;
 
 /// Prepares the listeners that this node serves, given with their advertised hosts, and the
 /// controller listeners that it dials. Returns the tasks that load renewed files.

@@ -7,12 +7,12 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ringlane_config::BrokerConfig;
 use ringlane_reactor::requirements::FILES_REMEDY;
 use ringlane_reactor::{Instant, Notify, OneshotSender};
 use ringlane_sorted::SortedMap;
 use tracing::warn;
 
-use crate::config::BrokerConfig;
 use crate::quota::Windows;
 use crate::quota::connection_limits::{ConnectionId, Counts, Limits};
 use crate::shard::Shard;

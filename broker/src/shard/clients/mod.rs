@@ -9,7 +9,11 @@ pub(super) mod refused_producers;
 use std::cell::RefCell;
 use std::rc::Rc;
 
+use fetch_sessions::FetchSessions;
+use quotas::ClientQuotas;
 use ringlane_batch::Decompressor;
+use ringlane_client_metrics::Instances;
+use ringlane_config::BrokerConfig;
 use ringlane_reactor::{Reactor, Semaphore, SharedPool};
 use ringlane_sorted::SortedMap;
 use ringlane_wire::ApiKey;
@@ -17,11 +21,6 @@ use ringlane_wire::ApiKey;
 use super::append_order::AppendOrder;
 use super::limits::{decompression_memory, request_memory};
 use super::memory::Ledger;
-use crate::client_metrics::Instances;
-use crate::config::BrokerConfig;
-
-use fetch_sessions::FetchSessions;
-use quotas::ClientQuotas;
 
 pub(crate) struct ClientsState {
     pub(crate) connections: connections::Connections,

@@ -6,13 +6,13 @@ use std::cell::RefCell;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::rc::Rc;
 
+use ringlane_acl::Principal;
+use ringlane_config::BrokerConfig;
 use ringlane_controller::ClusterImage;
 use ringlane_reactor::ShardId;
 
-use crate::config::BrokerConfig;
 use crate::quota::connections::ConnectionRates;
 use crate::quota::{Allowance, QuotaKind, Quotas, Usage, Windows, quotas_in};
-use crate::security::Principal;
 
 /// See the module.
 pub(crate) struct ClientQuotas {

@@ -4,10 +4,11 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_client::{Answer, ClientConfig, Connection, Dialer, Error};
+use ringlane_client::{Answer, ClientConfig, Connection, Error};
 use ringlane_controller::{BrokerId, Endpoint};
 use ringlane_reactor::{Notify, Queue, Reactor};
 use ringlane_sorted::SortedMap;
+use ringlane_transport::Dialer;
 use ringlane_wire::Request;
 use ringlane_wire::messages::{ApiVersionsRequest, MetadataRequest};
 

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_batch::{LeaderEpoch, Offset};
-use ringlane_controller::{BrokerId, CoreIndex};
+use ringlane_controller::{BrokerId, ShardIndex};
 use ringlane_isr::Ack;
 use ringlane_reactor::{Backoff, Instant};
 use ringlane_sorted::{SortedMap, SortedSet};
@@ -22,7 +22,7 @@ const DOUBLINGS_MAX: u8 = 6;
 const FAILED_BACKOFF: Duration = Duration::from_secs(1);
 
 /// The core of a broker that leads partitions.
-pub(crate) type Source = (BrokerId, CoreIndex);
+pub(crate) type Source = (BrokerId, ShardIndex);
 
 /// The connections of a shard to leaders.
 #[derive(Default)]
@@ -288,7 +288,7 @@ mod tests {
     #[test]
     fn a_partition_leaves_its_old_source_when_it_gets_another() {
         let all = Followings::default();
-        let [old, new] = [1, 2].map(|id| ((BrokerId(id), CoreIndex(0)), LeaderEpoch(3)));
+        let [old, new] = [1, 2].map(|id| ((BrokerId(id), ShardIndex(0)), LeaderEpoch(3)));
         let (_, first) = all.want(KEY, Some(old)).expect("the source is new");
         assert!(all.want(KEY, Some(old)).is_none() && !first.is_empty());
         assert!(all.want(KEY, Some(new)).is_some() && first.is_empty());

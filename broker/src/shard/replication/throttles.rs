@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
+use ringlane_config::BrokerConfig;
 use ringlane_controller::{BrokerId, ClusterImage};
 use ringlane_reactor::{Instant, SharedBucket};
 
 use super::paces::Paces;
-use crate::config::BrokerConfig;
 
 /// The most that the traffic of in-sync replicas may delay a copy after it has ended. Kafka forgets
 /// traffic after 11 s.

@@ -12,22 +12,21 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 
+pub(crate) use claims::Claim;
+pub(crate) use moves::{MovedQueue, pack_queues};
+pub(crate) use queue::ShareQueue;
 use ringlane_batch::LeaderEpoch;
+use ringlane_config::BrokerConfig;
 use ringlane_share::sessions::Sessions;
 use ringlane_share::state::ShareStates;
 use ringlane_sorted::SortedMap;
 use ringlane_wire::ErrorCode;
-
-use super::InterBrokerClient;
-use crate::config::BrokerConfig;
-use crate::coordinator::Coordinators;
-use crate::partition::PartitionKey;
-
-pub(crate) use claims::Claim;
-pub(crate) use moves::{MovedQueue, pack_queues};
-pub(crate) use queue::ShareQueue;
 pub(crate) use settings::{ShareSettings, dead_letter_groups};
 pub(crate) use unloaded::Unloaded;
+
+use super::InterBrokerClient;
+use crate::coordinator::Coordinators;
+use crate::partition::PartitionKey;
 
 type ByGroup = SortedMap<Arc<str>, Rc<ShareQueue>>;
 

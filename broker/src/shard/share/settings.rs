@@ -5,11 +5,11 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ringlane_config::{BrokerConfig, GroupSettings};
 use ringlane_reactor::{Instant, Notify};
 use ringlane_share::partition::Policy;
 use ringlane_sorted::SortedMap;
 
-use crate::config::{BrokerConfig, GroupSettings};
 use crate::shard::Shard;
 
 /// Clients choose group ids, so the cache is cleared at this size.

@@ -3,11 +3,10 @@
 use std::cell::RefCell;
 
 use ringlane_batch::PartitionIndex;
+use ringlane_coordinator::group::Producer;
 use ringlane_reactor::OneshotSender;
 use ringlane_sorted::SortedMap;
 use ringlane_wire::ErrorCode;
-
-use crate::group::Producer;
 
 /// One of them, and who waits for it.
 pub(crate) struct WaitingJoin {

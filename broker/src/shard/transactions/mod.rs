@@ -2,8 +2,9 @@
 
 pub(super) mod joins;
 
+use ringlane_coordinator::transaction::Transactions;
+
 use crate::coordinator::Coordinators;
-use crate::transaction::Transactions;
 
 #[derive(Default)]
 pub(crate) struct TransactionsState {

@@ -6,8 +6,9 @@ use std::sync::LazyLock;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use ring::signature::Ed25519KeyPair;
+use ringlane_properties::Properties;
 use ringlane_reactor::sim::{Options, Simulation};
-use ringlane_transport::{Properties, TlsContext, TlsRole, TlsSource};
+use ringlane_transport::{TlsContext, TlsRole, TlsSource};
 use x509_parser::parse_x509_certificate;
 
 use crate::pki::{Pki, is_installed};

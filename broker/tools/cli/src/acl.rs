@@ -5,14 +5,13 @@ mod create;
 mod explain;
 pub(crate) mod requests;
 
+use arguments::Resources;
 use clap::{Args, Subcommand};
 use ringlane_acl::{Acl, AclFilter, Operation, PatternFilter, PatternType, Permission};
 use ringlane_client::Client;
-
-use crate::connect::Connect;
-use crate::failure::Failure;
-use crate::output::{Table, print, print_json, tell};
-use arguments::Resources;
+use ringlane_command::connect::Connect;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{Table, print, print_json, tell};
 
 /// Manage ACLs, and find out why an operation is allowed or denied.
 #[derive(Args)]

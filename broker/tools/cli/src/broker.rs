@@ -7,11 +7,10 @@ mod settings;
 use clap::{Args, Subcommand};
 use ringlane_client::route::{self, Target};
 use ringlane_client::{Client, NodeId, cluster};
+use ringlane_command::connect::{self, Connect};
+use ringlane_command::failure::Failure;
+use ringlane_command::output::print_line;
 use ringlane_wire::messages::UnregisterBrokerRequest;
-
-use crate::connect::{self, Connect};
-use crate::failure::Failure;
-use crate::output::print_line;
 
 /// Show and change the settings, log levels and disks of running brokers.
 #[derive(Args)]

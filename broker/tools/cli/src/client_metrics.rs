@@ -2,13 +2,14 @@
 
 use clap::{Args, Subcommand};
 use ringlane_client::Client;
+use ringlane_command::amounts::amount;
+use ringlane_command::connect::Connect;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::print_line;
+use ringlane_properties::Unit;
 use serde_json::json;
 
-use crate::amounts::{Unit, amount};
 use crate::configs::{self, CLIENT_METRICS, Resource};
-use crate::connect::Connect;
-use crate::failure::Failure;
-use crate::output::print_line;
 use crate::rows::Rows;
 
 const KEYS: [&str; 3] = ["metrics", "interval.ms", "match"];

@@ -15,12 +15,12 @@ mod voters;
 
 use clap::{Args, Subcommand};
 use ringlane_client::Client;
+use ringlane_command::connect::Connect;
+use ringlane_command::escape;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{print, print_json};
 
-use crate::connect::Connect;
-use crate::escape;
-use crate::failure::Failure;
 use crate::linked::BrokerLibrary;
-use crate::output::{print, print_json};
 
 /// Check, balance and restart a cluster, or recover its controller quorum.
 #[derive(Args)]

@@ -10,15 +10,15 @@ use ringlane_client::{
     Admin, Client, ConfigResource, ConfigSource, NodeId, balance, cluster, groups, load, log_dirs,
     manage,
 };
+use ringlane_command::connect::Connect;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{overwrite_line, print, print_line, tell};
 use ringlane_http::http::Request;
 use ringlane_properties::{HIDDEN, is_secret, is_sensitive};
 use ringlane_reactor::{Instant, LocalFuture, Queue, join_all, join_bounded};
 use serde_json::{Value, json};
 
 use crate::configs::Resource;
-use crate::connect::Connect;
-use crate::failure::Failure;
-use crate::output::{overwrite_line, print, print_line, tell};
 
 const AT_ONCE: usize = 32;
 /// How long the status may take, and in an unhealthy cluster all other parts together.
@@ -252,8 +252,10 @@ async fn all_groups(client: &Client) -> Result<Value, Failure> {
 }
 
 async fn metrics(client: &Client, address: &str) -> Result<Value, Failure> {
-    let mut config = ringlane_http::ClientConfig::default();
-    config.body_bytes_max = METRICS_BYTES_MAX;
+    let config = ringlane_http::ClientConfig {
+        body_bytes_max: METRICS_BYTES_MAX,
+        ..ringlane_http::ClientConfig::default()
+    };
     let request = Request::get(format!("http://{address}/metrics")).body(Vec::new().into());
     let request = request.map_err(|_| format!("{address} is not HOST:PORT"))?;
     let response = ringlane_http::Client::new(client.reactor(), config).send(request).await;

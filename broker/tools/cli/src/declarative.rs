@@ -27,16 +27,16 @@ use std::path::PathBuf;
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
+use model::{Declared, Scope};
 use ringlane_client::Client;
 use ringlane_client::managed::Names;
+use ringlane_command::connect::Connect;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{Table, print, print_json, print_line, tell};
 use serde_json::{Value, json};
-
-use crate::connect::Connect;
-use crate::failure::Failure;
-use crate::loss;
-use crate::output::{Table, print, print_json, print_line, tell};
-use model::{Declared, Scope};
 use step::Step;
+
+use crate::loss;
 
 /// Create and update topics, users, ACLs and quotas to match Strimzi KafkaTopic and KafkaUser
 /// files.

@@ -1,10 +1,9 @@
 //! Deletes what is named, one after the other, as rm does: also behind one that is refused.
 
 use ringlane_client::{Client, Error};
-
-use crate::failure::Failure;
-use crate::hint;
-use crate::output::{print_line, tell};
+use ringlane_command::failure::Failure;
+use ringlane_command::hint;
+use ringlane_command::output::{print_line, tell};
 
 /// Calls `delete` for each name and prints which are gone. Fails at the end if one is not.
 pub(crate) async fn delete_each(

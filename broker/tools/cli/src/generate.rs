@@ -9,11 +9,10 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Command};
 use clap_mangen::Man;
 use clap_mangen::roff::{Roff, roman};
-use ringlane_reactor::host_files;
-
-use crate::failure::Failure;
-use crate::output::print_line;
 pub use completion::Completion;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::print_line;
+use ringlane_reactor::host_files;
 
 /// Write a man page for each command.
 #[derive(Args)]

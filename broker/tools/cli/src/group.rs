@@ -10,13 +10,13 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use ringlane_client::groups::{self, GroupType, Summary};
 use ringlane_client::{Admin, Client};
+use ringlane_command::connect::Connect;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{Table, print, print_json, print_line};
 use ringlane_reactor::Queue;
 use serde_json::json;
 
-use crate::connect::Connect;
 use crate::delete::delete_each;
-use crate::failure::Failure;
-use crate::output::{Table, print, print_json, print_line};
 
 /// A group's lag that is not known within this time is shown as `-`.
 const LAG_TIMEOUT: Duration = Duration::from_secs(10);

@@ -10,16 +10,16 @@ use ringlane_client::{
     Admin, Client, ConfigResource, ConfigSource, Connection, Error, PartitionInfo, TopicInfo,
     groups,
 };
+use ringlane_command::connect::Connect;
+use ringlane_command::escape;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{Table, list, print, print_line};
+use ringlane_command::selection::whole_names;
 use ringlane_wire::ApiKey;
 use ringlane_wire::messages::ApiVersionsRequest;
 use ringlane_wire::messages::describe_quorum::response::ReplicaState;
 
 use crate::cluster::quorum::{self, Quorum};
-use crate::connect::Connect;
-use crate::escape;
-use crate::failure::Failure;
-use crate::output::{Table, list, print, print_line};
-use crate::selection::whole_names;
 
 /// Print the same output as one of Kafka's scripts.
 #[derive(Args)]

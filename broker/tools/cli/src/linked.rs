@@ -5,12 +5,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
 
-use ringlane_client::Dialer;
+use ringlane_command::failure::Failure;
 use ringlane_controller::{Endpoint, Quorum, Transport};
 use ringlane_reactor::Reactor;
 use ringlane_remote::StoreConfig;
-
-use crate::failure::Failure;
+use ringlane_transport::Dialer;
 
 /// The error with which a running controller rejects a handshake, if it does.
 pub type Rejection<'a> = Pin<Box<dyn Future<Output = Option<io::Error>> + 'a>>;

@@ -4,16 +4,16 @@ mod defaults;
 
 use std::collections::BTreeMap;
 
+pub(crate) use defaults::Defaults;
+use defaults::{SETTINGS, as_topic_values};
 use ringlane_client::{
     Admin, Client, ConfigEntry, ConfigResource, ConfigSource, Position, log_dirs, remote, route,
 };
+use ringlane_command::failure::Failure;
 
 use crate::configs::Resource;
-use crate::failure::Failure;
 use crate::question::{cluster_of, confirm, must_ask};
 use crate::rows::size;
-pub(crate) use defaults::Defaults;
-use defaults::{SETTINGS, as_topic_values};
 
 const TIERING: &str = "remote.storage.enable";
 const BY_TIMESTAMP: &str = "ringlane.retention.by.timestamp";

@@ -5,6 +5,7 @@ mod reports;
 
 use std::time::Duration;
 
+use arguments::{Changes, Definition, Topics};
 use clap::{Args, Subcommand};
 use ringlane_client::manage::{self, Call};
 use ringlane_client::mirror::{
@@ -12,14 +13,12 @@ use ringlane_client::mirror::{
     Status, TopicState, Verify, VerifyGroups,
 };
 use ringlane_client::{Client, Error};
+use ringlane_command::connect::Connect;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{print, print_json, tell};
 use ringlane_reactor::Queue;
 use ringlane_wire::ErrorCode;
 use serde_json::{Value, json};
-
-use crate::connect::Connect;
-use crate::failure::Failure;
-use crate::output::{print, print_json, tell};
-use arguments::{Changes, Definition, Topics};
 
 /// How long `create` waits for the first topics.
 const FIRST_STATUS_TIMEOUT: Duration = Duration::from_secs(10);

@@ -3,6 +3,9 @@
 use std::path::{self, Path, PathBuf};
 
 use clap::{Args, Subcommand};
+use ringlane_command::connect::shares_address;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{print_line, tell};
 use ringlane_command::profiles::{
     BOOTSTRAP_KEY, BOOTSTRAP_VARIABLE, CURRENT, PROFILE_VARIABLE, cannot, check_bootstrap, current,
     directory, existing, file, names, stored_choice, variable,
@@ -11,9 +14,6 @@ use ringlane_properties::{Property, expand_home};
 use ringlane_reactor::host_files;
 use serde_json::json;
 
-use crate::connect::shares_address;
-use crate::failure::Failure;
-use crate::output::{print_line, tell};
 use crate::rows::Rows;
 
 const FILE_BYTES_MAX: u64 = 16 << 20;
@@ -121,7 +121,7 @@ fn write(path: &Path, text: &str) -> Result<(), String> {
 
 /// Reads a file and leaves its references to secrets unresolved.
 fn read(path: &Path) -> Result<Vec<Property>, String> {
-    let content = crate::input::read_file(path, FILE_BYTES_MAX)
+    let content = ringlane_command::input::read_file(path, FILE_BYTES_MAX)
         .map_err(|error| cannot("read", path, &error))?;
     Property::parse_all(&path.display().to_string(), &content).map_err(|error| error.to_string())
 }

@@ -3,9 +3,8 @@
 use std::io::{self, IsTerminal};
 
 use ringlane_client::Client;
-
-use crate::failure::Failure;
-use crate::output::{prompt, tell};
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{prompt, tell};
 
 /// `has_agreed` is --yes.
 pub(crate) fn must_ask(has_agreed: bool) -> bool {

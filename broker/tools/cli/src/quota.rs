@@ -3,17 +3,17 @@
 use clap::{Args, Subcommand};
 use ringlane_client::route::{self, Target};
 use ringlane_client::{Client, Error};
-use ringlane_properties::nearest_name;
+use ringlane_command::amounts::{self};
+use ringlane_command::connect::Connect;
+use ringlane_command::failure::Failure;
+use ringlane_command::key_value;
+use ringlane_command::output::print;
+use ringlane_properties::{Unit, nearest_name};
 use ringlane_wire::messages::alter_client_quotas::{EntityData, EntryData, OpData};
 use ringlane_wire::messages::describe_client_quotas::{self, ComponentData};
 use ringlane_wire::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
 use serde_json::{Value, json};
 
-use crate::amounts::{self, Unit};
-use crate::connect::Connect;
-use crate::failure::Failure;
-use crate::key_value;
-use crate::output::print;
 use crate::rows::Rows;
 
 const MATCH_EXACT: i8 = 0;

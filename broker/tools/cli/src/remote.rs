@@ -5,13 +5,13 @@ mod verify;
 
 use clap::{Args, Subcommand};
 use ringlane_client::{Client, remote};
+use ringlane_command::connect::Connect;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{Table, print, print_json};
+use ringlane_command::progress::in_units;
 use serde_json::json;
 
-use crate::connect::Connect;
-use crate::failure::Failure;
 use crate::linked::BrokerLibrary;
-use crate::output::{Table, print, print_json};
-use crate::progress::in_units;
 
 /// Watch tiered storage, check a bucket, or restore topics from it.
 #[derive(Args)]
@@ -91,7 +91,9 @@ fn text(status: &remote::Status) -> String {
     }
     let none = "No topic has remote.storage.enable=true.\n";
     let topics = if status.topics.is_empty() { none.to_owned() } else { topics.text() };
-    let problems =
-        status.problems().into_iter().map(|problem| super::escape::line(&problem) + "\n");
+    let problems = status
+        .problems()
+        .into_iter()
+        .map(|problem| ringlane_command::escape::line(&problem) + "\n");
     [brokers.text(), topics].into_iter().chain(problems).collect::<Vec<_>>().join("\n")
 }

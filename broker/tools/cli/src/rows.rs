@@ -1,11 +1,10 @@
 //! Prints one list of JSON objects either as it is or as a table, so that the two cannot differ.
 
-use chrono::{DateTime, SecondsFormat};
 use clap::Args;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{Table, print, print_json};
+use ringlane_command::position::time;
 use serde_json::Value;
-
-use crate::failure::Failure;
-use crate::output::{Table, print, print_json};
 
 // The choice between a table and JSON.
 #[derive(Args, Clone, Copy)]
@@ -60,12 +59,6 @@ pub(crate) fn size(bytes: impl Into<i128>) -> String {
     let power = (bytes.max(1).ilog2() / 10).min(4) as usize;
     let (unit, decimals) = (["B", "KiB", "MiB", "GiB", "TiB"][power], power.min(1));
     format!("{:.decimals$} {unit}", bytes as f64 / (1u64 << (10 * power)) as f64)
-}
-
-/// Formats milliseconds since 1970 in RFC 3339.
-pub(crate) fn time(ms: i64) -> String {
-    let time = DateTime::from_timestamp_millis(ms).filter(|_| ms >= 0);
-    time.map_or("-".to_owned(), |time| time.to_rfc3339_opts(SecondsFormat::Secs, true))
 }
 
 #[test]

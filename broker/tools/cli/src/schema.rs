@@ -3,17 +3,17 @@
 mod source;
 
 use clap::{Args, Subcommand};
+use ringlane_command::connect::{Connect, run_on_shard};
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{print, print_json};
+use ringlane_command::registry::RegistryUrl;
 use ringlane_http::http::Method;
 use ringlane_registry::Level;
 use ringlane_registry::client::{Client, Error, escape};
 use serde_json::{Value, json};
-
-use crate::connect::{Connect, run_on_shard};
-use crate::failure::Failure;
-use crate::output::{print, print_json};
-use crate::registry::RegistryUrl;
-use crate::rows::Rows;
 use source::Source;
+
+use crate::rows::Rows;
 
 /// The most rows that a registry returns at once.
 const PAGE_ROWS: usize = 1000;

@@ -11,16 +11,15 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use certificates::Authority;
 use clap::{Args, Subcommand};
-use ringlane_properties::Secret;
+use nodes::{Address, Node};
+use ringlane_command::amounts::amount;
+use ringlane_command::failure::Failure;
+use ringlane_command::output;
+use ringlane_properties::{Secret, Unit};
 use ringlane_reactor::{ShardConfig, run_shards, write_private_files};
 use serde_json::json;
-
-use crate::amounts::{Unit, amount};
-use crate::failure::Failure;
-use crate::output;
-use certificates::Authority;
-use nodes::{Address, Node};
 use settings::{Cluster, METRICS_USER};
 
 /// Where the packages' systemd unit reads its settings, and where it may write data.

@@ -5,6 +5,12 @@ use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Subcommand};
 use ringlane_client::route::{self, Target};
 use ringlane_client::{Client, Error};
+use ringlane_command::amounts::amount;
+use ringlane_command::connect::Connect;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{print_json, print_line};
+use ringlane_command::position::time;
+use ringlane_properties::Unit;
 use ringlane_wire::messages::create_delegation_token::CreatableRenewers;
 use ringlane_wire::messages::describe_delegation_token::DescribedDelegationToken;
 use ringlane_wire::messages::{
@@ -13,11 +19,7 @@ use ringlane_wire::messages::{
 };
 use serde_json::{Value, json};
 
-use crate::amounts::{Unit, amount};
-use crate::connect::Connect;
-use crate::failure::Failure;
-use crate::output::{print_json, print_line};
-use crate::rows::{Rows, time};
+use crate::rows::Rows;
 
 /// Create, renew and expire delegation tokens.
 ///

@@ -5,15 +5,16 @@ use std::time::Duration;
 use clap::{Args, value_parser};
 use ringlane_client::load::{self, DescribeLoad, Load, ROWS_MAX, Rates};
 use ringlane_client::{Client, Error};
+use ringlane_command::amounts::amount;
+use ringlane_command::connect::Connect;
+use ringlane_command::escape;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{Table, print_while_read, redraw, screen_size};
+use ringlane_properties::Unit;
 use ringlane_reactor::{Either, Keyboard, Reactor, race, termination_requested};
 use ringlane_wire::ErrorCode;
 use serde_json::json;
 
-use crate::amounts::{Unit, amount};
-use crate::connect::Connect;
-use crate::escape;
-use crate::failure::Failure;
-use crate::output::{Table, print_while_read, redraw, screen_size};
 use crate::rows::size;
 
 const DEFAULT_ROWS: usize = 10;

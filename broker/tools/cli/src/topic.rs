@@ -13,19 +13,19 @@ use ringlane_client::{
     Admin, Client, ConfigChange, ConfigEntry, ConfigResource, ConfigSource, Error, NewTopic,
     Position, TopicInfo,
 };
-use ringlane_properties::did_you_mean;
+use ringlane_command::amounts::convert_settings;
+use ringlane_command::connect::Connect;
+use ringlane_command::failure::Failure;
+use ringlane_command::key_value;
+use ringlane_command::output::{Table, list, print, print_json, print_line, tell};
+use ringlane_command::selection::{Topics, whole_names};
+use ringlane_properties::{Unit, did_you_mean};
 use ringlane_wire::ErrorCode;
 use serde_json::json;
 
-use crate::amounts::{Unit, convert_settings};
 use crate::configs::Resource;
-use crate::connect::Connect;
 use crate::delete::delete_each;
-use crate::failure::Failure;
-use crate::key_value;
 use crate::loss::{self, Change};
-use crate::output::{Table, list, print, print_json, print_line, tell};
-use crate::selection::{Topics, whole_names};
 
 /// Create, list, describe, alter and delete topics.
 #[derive(Args)]
@@ -273,7 +273,7 @@ async fn describe_one(
     let latest = wanted(Position::Latest);
     let ends = client.reactor().timeout(END_OFFSET_WAIT, client.list_offsets(name, &latest)).await;
     let ends = ends.unwrap_or_else(|_| {
-        crate::output::tell(format!(
+        ringlane_command::output::tell(format!(
             "Warning: the end offsets of {name} are unknown, because a leader does not report its \
              own, as while it waits after a crash; `ringlane cluster status` names the cause."
         ));

@@ -3,14 +3,15 @@
 use clap::{Args, Subcommand};
 use ringlane_client::Client;
 use ringlane_client::transactions::{self, Description, Listing, ProducerState};
+use ringlane_command::amounts::amount;
+use ringlane_command::connect::Connect;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{print_line, tell};
+use ringlane_command::selection;
+use ringlane_properties::Unit;
 use serde_json::json;
 
-use crate::amounts::{Unit, amount};
-use crate::connect::Connect;
-use crate::failure::Failure;
-use crate::output::{print_line, tell};
 use crate::rows::Rows;
-use crate::selection;
 
 const STATE_TOPIC: &str = "__transaction_state";
 const PRODUCER_COLUMNS: &str =

@@ -5,9 +5,8 @@ mod disk;
 mod scope;
 
 use clap::{Args, Subcommand};
-
-use crate::failure::Failure;
-use crate::output::{print, print_json};
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{print, print_json};
 use scope::{HostRoot, Scope};
 
 /// Check and change the settings of this host, show its topology, measure its disk.

@@ -9,15 +9,16 @@ use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 use ringlane_client::users::Dependents;
 use ringlane_client::{Client, Error, ScramUsers};
+use ringlane_command::amounts::amount;
+use ringlane_command::connect::Connect;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{Table, print, print_json, print_line, tell};
+use ringlane_properties::Unit;
 use ringlane_reactor::read_small;
 use ringlane_sasl::scram::Hash;
 use serde_json::json;
 
-use crate::amounts::{Unit, amount};
-use crate::connect::Connect;
 use crate::delete::delete_each;
-use crate::failure::Failure;
-use crate::output::{Table, print, print_json, print_line, tell};
 
 const PASSWORD_BYTES_MAX: u64 = 4096;
 pub(crate) const ITERATIONS_DEFAULT: u16 = 4096;

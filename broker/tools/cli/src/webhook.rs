@@ -12,15 +12,17 @@ use ringlane_client::webhooks::{
     CreateEndpoint, EndpointInfo, ListEndpoints, RevokeEndpoint, RotateEndpoint, Scheme, Secret,
 };
 use ringlane_client::{Admin, Client, ConfigResource, manage, route};
+use ringlane_command::amounts::amount;
+use ringlane_command::connect::Connect;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{print_json, print_line, tell};
+use ringlane_command::position::time;
+use ringlane_properties::Unit;
 use serde_json::{Value, json};
-
-use crate::amounts::{Unit, amount};
-use crate::connect::Connect;
-use crate::failure::Failure;
-use crate::output::{print_json, print_line, tell};
-use crate::rows::{Rows, size, time};
-use crate::user::read_password;
 use survey::Survey;
+
+use crate::rows::{Rows, size};
+use crate::user::read_password;
 
 /// Let a sender without a login, such as GitHub or Stripe, write to one topic.
 ///
@@ -165,8 +167,7 @@ async fn run(client: Client, command: Command) -> Result<(), Failure> {
             common.report(&info, &call.secret, summary, &Survey::take(&client).await)
         }
         Command::Revoke { name } => {
-            let mut call = RevokeEndpoint::default();
-            call.name = name;
+            let call = RevokeEndpoint { name };
             match manage::call(&client, &call).await? {
                 true => print_line(format!("revoked {}", call.name)),
                 false => Err(absent(&call.name)),

@@ -4,8 +4,7 @@ use std::fmt;
 use std::io::{self, IsTerminal};
 use std::ops::RangeInclusive;
 
-pub use ringlane_properties::Unit;
-use ringlane_properties::{AmountError, in_unit_of_setting, months_warning};
+use ringlane_properties::{AmountError, Unit, in_unit_of_setting, months_warning};
 
 use crate::failure::Failure;
 use crate::output::tell;
@@ -13,8 +12,11 @@ use crate::output::tell;
 /// Why an option refuses its value.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Invalid {
+    /// It is no amount of this kind.
     Amount(AmountError),
+    /// It is below this minimum.
     Below(i64),
+    /// It is above this maximum.
     Above(i64),
 }
 

@@ -6,10 +6,12 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use clap::Args;
-use ringlane_client::{Client, ClientConfig, Dialer, Properties};
+use ringlane_client::{Client, ClientConfig};
+use ringlane_properties::{Properties, Unit};
 use ringlane_reactor::{Queue, Reactor, ShardConfig, run_shards};
+use ringlane_transport::Dialer;
 
-use crate::amounts::{Unit, amount};
+use crate::amounts::amount;
 use crate::failure::Failure;
 use crate::hint;
 use crate::output::tell;

@@ -18,6 +18,7 @@ pub enum Failure {
     /// The same, in several lines. A line break in any other message is escaped.
     Lines(Vec<String>),
     /// The same, because the cluster has nothing of this name. A hint may be added to it.
+    #[expect(missing_docs, reason = "the names say it")]
     Unknown { kind: Named, name: String, sentence: String },
     /// It was asked wrongly: exit code 2.
     Usage(String),
@@ -30,7 +31,9 @@ pub enum Failure {
 /// What a name stands for.
 #[derive(Clone, Copy, Debug)]
 pub enum Named {
+    /// A topic.
     Topic,
+    /// A group.
     Group,
 }
 

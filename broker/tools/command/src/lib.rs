@@ -8,8 +8,13 @@ pub mod failure;
 pub mod hint;
 pub mod input;
 pub mod output;
+pub mod owner;
+pub mod position;
 pub mod profiles;
+pub mod progress;
 pub mod registry;
+pub mod selection;
+pub mod topic_name;
 
 /// Parses an argument of the form `key=value`. The value may contain `=`.
 pub fn key_value(text: &str) -> Result<(String, String), String> {

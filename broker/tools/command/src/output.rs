@@ -93,10 +93,12 @@ pub struct Table {
 }
 
 impl Table {
+    /// Returns a table without rows.
     pub fn new(head: &[&str]) -> Self {
         Self { rows: vec![head.iter().map(|cell| (*cell).to_owned()).collect()] }
     }
 
+    /// Adds a row, which has a cell for each column.
     pub fn row(&mut self, cells: Vec<String>) {
         assert_eq!(cells.len(), self.rows[0].len(), "a row has a cell for each column");
         self.rows.push(cells.iter().map(|cell| escape::line(cell)).collect());
@@ -121,6 +123,7 @@ impl Table {
         (0..self.rows[0].len()).filter_map(width).collect()
     }
 
+    /// Returns its lines.
     pub fn text(&self) -> String {
         let (widths, mut text) = (self.widths(), String::new());
         for row in &self.rows {

@@ -6,9 +6,11 @@ use std::path::{Path, PathBuf};
 use ringlane_properties::did_you_mean;
 use ringlane_reactor::{host_files, read_to_string};
 
+/// The property that has the address of a profile.
 pub const BOOTSTRAP_KEY: &str = "bootstrap.servers";
 /// Both variables take precedence over the profile of `ringlane profile use`.
 pub const BOOTSTRAP_VARIABLE: &str = "RINGLANE_BOOTSTRAP";
+/// Names a profile.
 pub const PROFILE_VARIABLE: &str = "RINGLANE_PROFILE";
 /// The file that names the current profile.
 pub const CURRENT: &str = "current";
@@ -19,12 +21,14 @@ pub fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.trim().is_empty())
 }
 
+/// Returns where the profiles are.
 pub fn directory() -> Result<PathBuf, String> {
     let base = variable("XDG_CONFIG_HOME").or_else(|| Some(variable("HOME")? + "/.config"));
     Ok(Path::new(&base.ok_or("cannot locate the profiles: set $HOME or $XDG_CONFIG_HOME")?)
         .join("ringlane/profiles"))
 }
 
+/// Returns the path of the profile `name`.
 pub fn file(name: &str) -> Result<PathBuf, String> {
     if name.is_empty() || !name.chars().all(|it| it.is_alphanumeric() || "._-".contains(it)) {
         return Err(format!(
@@ -34,6 +38,7 @@ pub fn file(name: &str) -> Result<PathBuf, String> {
     Ok(directory()?.join(format!("{name}{SUFFIX}")))
 }
 
+/// Returns the names of all profiles.
 pub fn names() -> Result<Vec<String>, String> {
     let directory = directory()?;
     let files = host_files::list(&directory).map_err(|error| cannot("read", &directory, &error))?;
@@ -55,6 +60,7 @@ pub fn current() -> Result<Option<String>, String> {
     variable(PROFILE_VARIABLE).map_or_else(stored_choice, |name| Ok(Some(name)))
 }
 
+/// Returns the profile that `ringlane profile use` has chosen.
 pub fn stored_choice() -> Result<Option<String>, String> {
     use io::ErrorKind::{NotADirectory, NotFound, PermissionDenied};
     let Ok(path) = directory().map(|directory| directory.join(CURRENT)) else { return Ok(None) };
@@ -68,6 +74,7 @@ pub fn stored_choice() -> Result<Option<String>, String> {
     }
 }
 
+/// Returns the message for a failed operation on a file.
 pub fn cannot(verb: &str, path: &Path, error: &io::Error) -> String {
     format!("cannot {verb} {}: {error}", path.display())
 }

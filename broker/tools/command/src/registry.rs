@@ -3,8 +3,8 @@
 mod affiliation;
 
 use clap::Args;
-use ringlane_client::Properties;
 use ringlane_http::ClientConfig;
+use ringlane_properties::Properties;
 use ringlane_reactor::Reactor;
 use ringlane_registry::client::{Client, Error};
 use ringlane_registry::subject;
@@ -18,6 +18,7 @@ const DEFAULT_URL: &str = "http://127.0.0.1:8081";
 
 // Flattened beside `Connect`, whose properties it reads.
 #[derive(Args, Clone)]
+#[expect(missing_docs, reason = "clap would print it as the description of each command")]
 pub struct RegistryUrl {
     /// The URL of the schema registry, or several URLs of the same registry, separated by commas.
     /// The default is the first of: $RINGLANE_REGISTRY, schema.registry.url in --command-config or
@@ -45,8 +46,8 @@ impl RegistryUrl {
         }
         let chosen = chosen.unwrap_or_else(|| urls(DEFAULT_URL));
         let properties = properties.with_overrides("schema.registry.");
-        let mut config = ClientConfig::default();
-        config.request_timeout = connect.timeout();
+        let mut config =
+            ClientConfig { request_timeout: connect.timeout(), ..ClientConfig::default() };
         if chosen.iter().any(|url| url.starts_with("https://")) {
             config.tls = Some(tls(reactor, &properties).await?);
         }

@@ -78,8 +78,7 @@ pub(crate) async fn serve(
             _ => response(StatusCode::NOT_FOUND, TEXT, "see /metrics\n"),
         })
     };
-    let mut config = ServerConfig::default();
-    config.queue = Queue::Client;
+    let config = ServerConfig { queue: Queue::Client, ..ServerConfig::default() };
     let serving = async move { ringlane_http::serve(&reactor, listener, config, handle).await };
     Ok(Some(context.reactor.spawn(Queue::Client, serving)))
 }

@@ -15,18 +15,17 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use ringlane_cli::connect::Connect;
-use ringlane_cli::failure::Failure;
-use ringlane_cli::position::{self, IsolationLevel, Place};
-use ringlane_cli::progress::Progress;
-use ringlane_cli::registry::RegistryUrl;
-use ringlane_cli::selection::Topics;
-use ringlane_cli::topic_name::TopicName;
-use ringlane_client::{Client, Fetched, Isolation, Position};
-use ringlane_reactor::{Either, race};
-
 use decode::{Decoded, Decoder, Logical, Parts};
 use format::Format;
+use ringlane_client::{Client, Fetched, Isolation, Position};
+use ringlane_command::connect::Connect;
+use ringlane_command::failure::Failure;
+use ringlane_command::position::{self, IsolationLevel, Place};
+use ringlane_command::progress::Progress;
+use ringlane_command::registry::RegistryUrl;
+use ringlane_command::selection::Topics;
+use ringlane_command::topic_name::TopicName;
+use ringlane_reactor::{Either, race};
 use source::Source;
 use written::Output;
 

@@ -4,8 +4,8 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use ringlane_cli::failure::Failure;
-use ringlane_cli::output::tell;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::tell;
 use ringlane_reactor::Reactor;
 use ringlane_storage::StorageError;
 use ringlane_storage::inspect::{self, PartitionPath, Target};

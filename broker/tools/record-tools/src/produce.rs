@@ -16,23 +16,23 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use ringlane_batch::{Codec, Header};
-use ringlane_cli::connect::Connect;
-use ringlane_cli::failure::Failure;
-use ringlane_cli::key_value;
-use ringlane_cli::output::tell;
-use ringlane_cli::progress::Progress;
-use ringlane_cli::topic_name::TopicName;
-use ringlane_client::{Acks, Client, Error, Ledger, Producer, ProducerConfig, ProducerRecord};
-use ringlane_reactor::{Either, Reactor, race};
-
-use super::consume::format::unescape;
 use creation::Missing;
 use encode::{Encoders, SchemaArgs, encode};
 use line_numbers::LineNumbers;
 use lines::Form;
 use placement::{PartitionerArg, Placement};
+use ringlane_batch::{Codec, Header};
+use ringlane_client::{Acks, Client, Error, Ledger, Producer, ProducerConfig, ProducerRecord};
+use ringlane_command::connect::Connect;
+use ringlane_command::failure::Failure;
+use ringlane_command::key_value;
+use ringlane_command::output::tell;
+use ringlane_command::progress::Progress;
+use ringlane_command::topic_name::TopicName;
+use ringlane_reactor::{Either, Reactor, race};
 use unwritten::Sent;
+
+use super::consume::format::unescape;
 
 /// How long records in flight may take to be acknowledged after SIGTERM or SIGINT.
 const SIGNAL_GRACE: Duration = Duration::from_secs(1);

@@ -66,7 +66,7 @@ fn command() -> impl Strategy<Value = Command> {
             topic: id(topic),
             partition: PartitionIndex(partition),
             broker: BrokerId(broker),
-            core: CoreIndex(core),
+            core: ShardIndex(core),
         });
     prop_oneof![
         3 => (0i32..4, 0u16..5).prop_map(|(broker, cores)| registration(broker, cores)),

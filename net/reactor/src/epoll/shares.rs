@@ -9,6 +9,8 @@ use std::rc::Rc;
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
+use crate::Queue;
+
 /// What one share allows in a round.
 const SHARE_TIME: Duration = Duration::from_nanos(500);
 
@@ -121,7 +123,6 @@ pub(super) async fn begin_rounds(shares: &Shares) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Queue;
 
     const BACKGROUND: Queue = Queue::Background;
 

@@ -130,7 +130,7 @@ impl File {
             });
             let _ = sender.send(result);
         };
-        shard.spawn(Queue::Background.into(), Box::pin(completes)).detach();
+        shard.spawn(Queue::Background, Box::pin(completes)).detach();
         match receiver.await {
             Some(result) => result,
             // Its shard ends, and this task with it.

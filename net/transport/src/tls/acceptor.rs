@@ -70,7 +70,7 @@ impl Acceptor {
                     let (context, chain) = (context.clone(), chain.clone());
                     let check =
                         move || context.accepts_client(&chain.certificates, chain.accepted_ms);
-                    if !reactor.compute_if(true, check).await {
+                    if !reactor.compute_anyway(check).await {
                         return;
                     }
                 }

@@ -158,11 +158,12 @@ fn closed() -> io::Error {
 
 #[cfg(test)]
 mod tests {
+    use ringlane_properties::Properties;
     use ringlane_reactor::sim::{Options, Simulation};
     use ringlane_reactor::{AddressReservation, Queue};
 
     use super::*;
-    use crate::{Properties, TlsRole, TlsSource};
+    use crate::{TlsRole, TlsSource};
 
     const SECOND: Duration = Duration::from_secs(1);
 

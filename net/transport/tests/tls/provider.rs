@@ -4,9 +4,10 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
+use ringlane_properties::Properties;
 use ringlane_reactor::{AddressReservation, Queue, Reactor, Task};
 use ringlane_sasl::jaas::parse_config;
-use ringlane_transport::{Acceptor, Properties, ProviderEndpoint, Stream};
+use ringlane_transport::{Acceptor, ProviderEndpoint, Stream};
 
 use crate::pki::Pki;
 use crate::world::{load, run};

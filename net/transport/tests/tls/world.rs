@@ -4,10 +4,11 @@ use std::fs;
 use std::net::SocketAddr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use ringlane_properties::Properties;
 use ringlane_reactor::sim::{Options, Simulation};
 use ringlane_reactor::{AddressReservation, Queue, Reactor};
 use ringlane_transport::{
-    Accepted, Acceptor, Dialer, Error, Properties, Stream, TlsContext, TlsRole, TlsSource,
+    Accepted, Acceptor, Dialer, Error, Stream, TlsContext, TlsRole, TlsSource,
 };
 
 use crate::pki::Pki;

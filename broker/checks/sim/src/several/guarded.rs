@@ -6,7 +6,7 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use ringlane::security::{Operation, PatternType, Permission, ResourceType};
+use ringlane_acl::{Operation, PatternType, Permission, ResourceType};
 use ringlane_batch::Codec;
 use ringlane_reactor::Rng;
 use ringlane_wire::ErrorCode;

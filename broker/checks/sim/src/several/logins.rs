@@ -12,9 +12,10 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use ringlane_properties::Properties;
 use ringlane_reactor::{Reactor, Rng};
 use ringlane_sasl::scram::{Hash, ITERATIONS_MIN};
-use ringlane_transport::{Dialer, Error, Properties, Stream};
+use ringlane_transport::{Dialer, Error, Stream};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::frame::encode_request;
 use ringlane_wire::messages::alter_user_scram_credentials::{

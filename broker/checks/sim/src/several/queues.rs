@@ -10,16 +10,16 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane::config::DEAD_LETTERS_TOPIC;
+use ledger::Ledger;
 use ringlane_batch::{BatchBuilder, BatchFields, Codec, Header, Record, TimestampMs};
 use ringlane_client::groups::{self, GroupType};
 use ringlane_client::{Admin, ConfigChange};
+use ringlane_config::DEAD_LETTERS_TOPIC;
 use ringlane_reactor::{Queue, Rng};
 
 use super::Brokers;
 use crate::client::{Acks, Client, Isolation, ProduceSpec, TopicDescription, TopicSpec};
 use crate::workload::{Work, create_topic_with, pause, retry_after};
-use ledger::Ledger;
 
 const GROUP: &str = "workers";
 const TOPICS: [&str; 2] = ["queue-high", "queue-low"];

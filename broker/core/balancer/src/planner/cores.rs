@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use ringlane_batch::TopicId;
-use ringlane_controller::{CoreIndex, PartitionId, Replica};
+use ringlane_controller::{PartitionId, Replica, ShardIndex};
 
 use super::scale::{FLOORS, Scale, Weight, descend};
 use crate::model::Model;
@@ -23,7 +23,7 @@ const LIGHTER_FIRST_CORE_FROM: usize = 8;
 pub(crate) struct PlannedCoreMove {
     pub(crate) id: PartitionId,
     pub(crate) from: Replica,
-    pub(crate) to: CoreIndex,
+    pub(crate) to: ShardIndex,
     pub(crate) rate: u64,
 }
 
@@ -51,7 +51,7 @@ impl Owned {
 enum Role {
     Leader,
     /// With its leader's core, if their brokers have the same number of cores.
-    Follower(Option<CoreIndex>),
+    Follower(Option<ShardIndex>),
 }
 
 pub(super) fn plan(model: &Model, tolerance: f64) -> Vec<PlannedCoreMove> {
@@ -162,7 +162,7 @@ fn even_out(owned: &mut [Owned], core_count: usize, tolerance: f64) {
                 topic.on_core[from] -= 1;
                 topic.on_core[to] += 1;
             }
-            one.planned.to = CoreIndex(to as u16);
+            one.planned.to = ShardIndex(to as u16);
         })
     });
 }

@@ -6,7 +6,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
 use ringlane_batch::{PartitionIndex, TopicId};
-use ringlane_controller::{CoreIndex, Replica};
+use ringlane_controller::{Replica, ShardIndex};
 
 use super::*;
 use crate::model::{Hold, Item, Node, Standing};
@@ -37,7 +37,7 @@ fn add(model: &mut Model, replicas: &[usize], size: u64, rate: u64) {
     let count = model.items.len();
     let topic = TopicId([(count / 12 * 77) as u8; 16]);
     let id = PartitionId { topic, partition: PartitionIndex(count as i32 % 12) };
-    let place = |broker| (Replica { broker, core: CoreIndex(count as u16 % 2) }, true);
+    let place = |broker| (Replica { broker, core: ShardIndex(count as u16 % 2) }, true);
     let places = model.ids(replicas).into_iter().map(place).collect();
     replicas.iter().for_each(|node| model.nodes[*node].disk.used_bytes += size);
     model.items.push(Item { id, replicas: replicas.to_vec(), places, size, rate, hold: None });
@@ -193,7 +193,7 @@ fn idle_leaders_are_spread_over_cores_whose_replicas_are_even() {
     let mut model = cluster("aa");
     (0..24).for_each(|at| add(&mut model, &[at % 2, (at + 1) % 2], 0, 0));
     let items = carried_out(plan(&model, ALL)).items;
-    let on_first_core = |item: &&Item| item.places[0].0.core == CoreIndex(0);
+    let on_first_core = |item: &&Item| item.places[0].0.core == ShardIndex(0);
     let led_by_first = items.iter().filter(|item| item.replicas[0] == 0);
     assert_eq!(led_by_first.filter(on_first_core).count(), 6);
 }

@@ -4,7 +4,7 @@ mod joining;
 mod subscriptions;
 
 use ringlane_batch::LeaderEpoch;
-use ringlane_controller::{BrokerRegistration, Command, CoreIndex, apply};
+use ringlane_controller::{BrokerRegistration, Command, ShardIndex, apply};
 
 use super::*;
 
@@ -58,7 +58,7 @@ pub(super) fn state(replicas: i32, isr: &[i32]) -> Partition {
         leader_epoch: LeaderEpoch(0),
         partition_epoch: 7,
         replicas: (0..replicas)
-            .map(|id| Replica { broker: BrokerId(id), core: CoreIndex(0) })
+            .map(|id| Replica { broker: BrokerId(id), core: ShardIndex(0) })
             .collect(),
         isr: ids(isr),
         elr: Vec::new(),

@@ -13,8 +13,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ringlane_client::mirror::Spec;
-use ringlane_client::{Answer, ClientConfig, Connection, Dialer, Error as ClientError, Properties};
+use ringlane_client::{Answer, ClientConfig, Connection, Error as ClientError};
+use ringlane_properties::Properties;
 use ringlane_reactor::Reactor;
+use ringlane_transport::Dialer;
 use ringlane_wire::messages::MetadataRequest;
 use ringlane_wire::messages::metadata::{MetadataRequestTopic, MetadataResponseTopic};
 use ringlane_wire::{ErrorCode, Request, Uuid};

@@ -125,8 +125,8 @@ impl Ledger {
     pub(super) fn finish(self) -> Audit {
         let window =
             |(start_ms, [source, copy]): (i64, [Tally; 2])| Window { start_ms, source, copy };
-        let mut audit = Audit::default();
-        audit.windows = self.windows.into_iter().map(window).collect();
+        let mut audit =
+            Audit { windows: self.windows.into_iter().map(window).collect(), ..Audit::default() };
         (audit.window_ms, audit.compacted) = (self.window_ms, self.compacted);
         audit.difference = self.difference;
         audit

@@ -2,15 +2,15 @@
 
 use std::rc::Rc;
 
+use ringlane_acl::{Operation, Resource};
 use ringlane_batch::PartitionIndex;
+use ringlane_config::RACK_AWARE_SELECTOR;
 use ringlane_controller::{BrokerId, ClusterImage, Topic};
 use ringlane_wire::messages::fetch::FetchRequest;
 use ringlane_wire::{ErrorCode, Uuid};
 
 use crate::apis::{Request, topics};
 use crate::cluster::nodes;
-use crate::config::RACK_AWARE_SELECTOR;
-use crate::security::{Operation, Resource};
 use crate::shard::{AskedPartition, Basis, FetchKind, Plan};
 
 /// From this version on consumers may read from followers (KIP-392).

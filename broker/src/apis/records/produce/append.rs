@@ -10,6 +10,8 @@ use bytes::BytesMut;
 use ringlane_batch::{
     BatchView, Compression, Inspection, LeaderEpoch, Limits, ProducerId, TimestampMs,
 };
+use ringlane_config::TopicConfig;
+use ringlane_coordinator::group::Producer;
 use ringlane_reactor::{Instant, Meter, Queue};
 use ringlane_storage::{
     AppendError, Appended, BatchBuffer, Origin, TransactionVersion, Verification,
@@ -21,8 +23,6 @@ use super::result::ProduceResult;
 use super::{codecs, ordering};
 use crate::apis::transactions::join_transaction::{Joining, join};
 use crate::apis::{errors, topics};
-use crate::config::TopicConfig;
-use crate::group::Producer;
 use crate::partition::{Partition, PartitionKey, Status};
 use crate::registry::validation;
 use crate::shard::metrics::ProduceStage;

@@ -4,7 +4,9 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ringlane_acl::{Operation, Resource};
 use ringlane_batch::{BatchView, Codec, PartitionIndex};
+use ringlane_config::DEAD_LETTERS_TOPIC;
 use ringlane_controller::{ClusterImage, Topic};
 use ringlane_reactor::ShardId;
 use ringlane_wire::messages::produce::PartitionProduceData;
@@ -14,10 +16,8 @@ use ringlane_wire::{ErrorCode, Reader, Records, Uuid};
 use super::append::{ACKS_ALL, AppendOptions};
 use super::codecs::codec_of;
 use crate::apis::{Refusal, Request, topics};
-use crate::config::DEAD_LETTERS_TOPIC;
 use crate::partition::PartitionKey;
 use crate::registry;
-use crate::security::{Operation, Resource};
 
 /// The first version whose clients leave it to the broker to add partitions to their transactions.
 const JOINS_TRANSACTIONS_FROM: i16 = 12;

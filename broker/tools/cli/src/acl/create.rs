@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use clap::Args;
 use ringlane_acl::{Acl, Operation, PatternType, Permission, Resource, ResourceType, matching};
+use ringlane_command::connect::Connect;
+use ringlane_command::failure::Failure;
 
 use super::arguments::{self, Resources};
 use super::{requests, show};
-use crate::connect::Connect;
-use crate::failure::Failure;
 
 #[derive(Args, Clone)]
 #[command(after_help = "Operations:

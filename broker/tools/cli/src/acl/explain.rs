@@ -8,15 +8,15 @@ use ringlane_acl::{
     Subject, WILDCARD,
 };
 use ringlane_client::Client;
+use ringlane_command::connect::Connect;
+use ringlane_command::escape;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{print, print_json};
 use ringlane_wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use serde_json::json;
 
 use super::arguments::{self, Resources};
 use super::{requests, table};
-use crate::connect::Connect;
-use crate::escape;
-use crate::failure::Failure;
-use crate::output::{print, print_json};
 
 /// The resource type of DescribeConfigs.
 const BROKER: i8 = 4;

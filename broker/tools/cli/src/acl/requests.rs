@@ -4,9 +4,8 @@ use std::collections::BTreeSet;
 
 use ringlane_acl::{Acl, AclFilter};
 use ringlane_client::{AclBinding, Acls, Client, Connection, NodeId};
+use ringlane_command::failure::Failure;
 use ringlane_wire::ErrorCode;
-
-use crate::failure::Failure;
 
 /// Returns the broker to ask. A Ringlane broker names itself as the controller.
 pub(super) fn broker(client: &Client) -> Result<NodeId, Failure> {

@@ -6,12 +6,12 @@ use std::collections::BTreeMap;
 use clap::{Args, ValueEnum};
 use ringlane_client::log_dirs::{self, DescribeDeletions, LogDir};
 use ringlane_client::{Client, NodeId, manage};
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{list, print};
+use ringlane_command::selection;
 use serde_json::{Value, json};
 
-use crate::failure::Failure;
-use crate::output::{list, print};
 use crate::rows::Rows;
-use crate::selection;
 use crate::topic::moves;
 
 /// Show the disk use of live brokers. SIZE counts segments, not journals.

@@ -2,18 +2,17 @@
 
 use clap::Args;
 use ringlane_client::{Client, NodeId};
+use ringlane_command::amounts::convert_settings;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{print_line, tell};
+use ringlane_command::{key_value, selection};
 use ringlane_properties::{did_you_mean, nearest_name};
 use serde_json::Value;
 
 use super::controller::{self, Controller};
-use crate::amounts::convert_settings;
 use crate::configs::Resource;
-use crate::failure::Failure;
-use crate::key_value;
 use crate::loss;
-use crate::output::{print_line, tell};
 use crate::rows::Rows;
-use crate::selection;
 
 /// Show broker settings, or change them without a restart.
 ///

@@ -8,13 +8,14 @@ pub(super) mod watch;
 use clap::{Args, Subcommand};
 use ringlane_client::balance::{self, Change};
 use ringlane_client::{Client, Error, manage};
+use ringlane_command::amounts::{self};
+use ringlane_command::connect::Connect;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{print, print_json, print_line};
+use ringlane_properties::Unit;
 use serde_json::json;
 
 use super::quorum;
-use crate::amounts::{self, Unit};
-use crate::connect::Connect;
-use crate::failure::Failure;
-use crate::output::{print, print_json, print_line};
 use crate::topic::moves::check_permission;
 
 #[derive(Subcommand)]

@@ -3,10 +3,10 @@
 use clap::Args;
 use ringlane_client::clock::{self, ClockStatus, ConfirmClock, in_words};
 use ringlane_client::{Client, cluster, manage};
+use ringlane_command::connect::Connect;
+use ringlane_command::failure::Failure;
 use serde_json::{Value, json};
 
-use crate::connect::Connect;
-use crate::failure::Failure;
 use crate::rows::Rows;
 
 /// Show the time of each live broker, and the steps of its clock that it holds back.

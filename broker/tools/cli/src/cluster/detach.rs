@@ -4,6 +4,10 @@ use std::path::PathBuf;
 
 use clap::Args;
 use ringlane_batch::TopicId;
+use ringlane_command::connect::run_on_shard;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{print, print_json};
+use ringlane_command::owner;
 use ringlane_controller::{
     DIRECTORY_NAME, Extension, Quorum, RecordChange, RecordKind, RecordValue, RecoveryPlan,
     apply_extension, set_controller_data_aside,
@@ -13,11 +17,7 @@ use ringlane_remote::owner::{COPY_KEY, Claim, DETACHED};
 use ringlane_storage::{ClaimedDirectory, LogDirectory, StorageError};
 use serde_json::json;
 
-use crate::connect::run_on_shard;
-use crate::failure::Failure;
 use crate::linked::{BrokerLibrary, NodeSettings};
-use crate::output::{print, print_json};
-use crate::owner;
 
 /// Turn a restored backup into a separate cluster, with a new cluster id and new controllers.
 ///

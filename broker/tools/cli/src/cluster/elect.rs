@@ -3,16 +3,16 @@
 use clap::Args;
 use ringlane_client::Client;
 use ringlane_client::route::{self, Target};
+use ringlane_command::connect::Connect;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::print;
+use ringlane_command::selection;
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::elect_leaders::TopicPartitions;
 use ringlane_wire::messages::{ElectLeadersRequest, ElectLeadersResponse};
 use serde_json::{Value, json};
 
-use crate::connect::Connect;
-use crate::failure::Failure;
-use crate::output::print;
 use crate::rows::Rows;
-use crate::selection;
 
 /// Elect the preferred leaders, or force an unclean election for partitions without a leader.
 #[derive(Args, Clone)]

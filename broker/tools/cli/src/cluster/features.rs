@@ -3,14 +3,14 @@
 use clap::Args;
 use ringlane_client::Client;
 use ringlane_client::route::{self, Target};
+use ringlane_command::connect::Connect;
+use ringlane_command::failure::Failure;
+use ringlane_command::key_value;
+use ringlane_command::output::print_line;
 use ringlane_wire::messages::update_features::FeatureUpdateKey;
 use ringlane_wire::messages::{ApiVersionsRequest, UpdateFeaturesRequest};
 use serde_json::json;
 
-use crate::connect::Connect;
-use crate::failure::Failure;
-use crate::key_value;
-use crate::output::print_line;
 use crate::rows::Rows;
 
 const UPGRADE: i8 = 1;

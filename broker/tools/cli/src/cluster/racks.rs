@@ -5,9 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ringlane_client::cluster::{ClusterDescription, Reassignment};
 use ringlane_client::{NodeId, PartitionInfo};
+use ringlane_command::output::{Table, list};
 use serde_json::{Value, json};
-
-use crate::output::{Table, list};
 
 /// A partition with several replicas in one rack, and none in another.
 pub(super) struct Crowded<'a> {

@@ -3,19 +3,19 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use ringlane_client::Dialer;
+use ringlane_command::connect::{CommandConfig, run_on_shard};
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{Table, list, print, print_json};
+use ringlane_command::owner;
 use ringlane_controller::{
     BrokerId, DIRECTORY_NAME, FormerMember, PartitionId, RecoveryPlan, slack_after_recovery,
 };
 use ringlane_reactor::Reactor;
 use ringlane_storage::{LogDirectory, StorageError, inspect, partition_directory_name};
+use ringlane_transport::Dialer;
 use serde_json::{Value, json};
 
-use crate::connect::{CommandConfig, run_on_shard};
-use crate::failure::Failure;
 use crate::linked::BrokerLibrary;
-use crate::output::{Table, list, print, print_json};
-use crate::owner;
 
 /// How many partitions the text lists. `--json` has all.
 const PARTITIONS_SHOWN_MAX: usize = 10;

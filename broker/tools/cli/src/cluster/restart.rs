@@ -10,6 +10,11 @@ use ringlane_client::balance::{self, BrokerState, BrokerStatus, Change};
 use ringlane_client::cluster::{self, BrokerDescription};
 use ringlane_client::health::FaultKind;
 use ringlane_client::{Client, Connection, NodeId};
+use ringlane_command::amounts::amount;
+use ringlane_command::connect::Connect;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{Table, list, print, print_line, tell};
+use ringlane_properties::Unit;
 use ringlane_reactor::{Instant, Queue, Reactor};
 use ringlane_wire::messages::ApiVersionsRequest;
 
@@ -17,10 +22,6 @@ use super::balance::{explain, watch};
 use super::quorum::{self, Quorum};
 use super::state::State;
 use super::survey;
-use crate::amounts::{Unit, amount};
-use crate::connect::Connect;
-use crate::failure::Failure;
-use crate::output::{Table, list, print, print_line, tell};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const LAG_INTERVAL: Duration = Duration::from_secs(2);

@@ -7,12 +7,12 @@ use ringlane_client::cluster::{
 };
 use ringlane_client::health::{Fault, FaultKind};
 use ringlane_client::{NodeId, PartitionInfo};
+use ringlane_command::escape;
+use ringlane_command::output::{Table, list};
 use serde_json::{Value, json};
 
 use super::quorum::{Voter, VoterState};
 use super::racks;
-use crate::escape;
-use crate::output::{Table, list};
 
 /// So many partitions are shown unless all are wanted.
 const SHOWN: usize = 20;

@@ -3,6 +3,9 @@
 use clap::{Args, Subcommand};
 use ringlane_client::route::{self, Target};
 use ringlane_client::{Client, Error, NodeId, balance};
+use ringlane_command::connect::Connect;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::print_line;
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::add_raft_voter::Listener;
 use ringlane_wire::messages::describe_quorum::response::{Node, PartitionData, ReplicaState};
@@ -11,9 +14,6 @@ use ringlane_wire::messages::{AddRaftVoterRequest, DescribeQuorumRequest, Remove
 use serde_json::{Value, json};
 
 use super::quorum::{self, METADATA_TOPIC};
-use crate::connect::Connect;
-use crate::failure::Failure;
-use crate::output::print_line;
 use crate::rows::Rows;
 
 const ADD_TIMEOUT_MS: i32 = 20_000;

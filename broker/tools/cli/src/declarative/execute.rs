@@ -3,12 +3,12 @@
 use ringlane_acl::Acl;
 use ringlane_acl::matching::{self, NeverMatches};
 use ringlane_client::{Admin, Client, ConfigChange, ConfigResource, ScramUsers};
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{overwrite_line, tell};
 
 use super::outages;
 use super::plan::Plan;
 use super::step::{Step, TopicChange};
-use crate::failure::Failure;
-use crate::output::{overwrite_line, tell};
 use crate::topic::{replicas, validate};
 use crate::user::{ITERATIONS_DEFAULT, delete_one};
 use crate::{acl, quota};

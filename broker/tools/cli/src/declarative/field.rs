@@ -3,10 +3,10 @@
 use std::fmt::Display;
 use std::str::FromStr;
 
+use ringlane_command::failure::Failure;
 use serde_json::Value;
 
 use super::yaml::Document;
-use crate::failure::Failure;
 
 /// A value, and where it stands.
 #[derive(Clone)]

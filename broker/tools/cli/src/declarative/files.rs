@@ -3,12 +3,12 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use ringlane_command::failure::Failure;
 use ringlane_properties::decode_text;
 use ringlane_reactor::host_files;
 
 use super::kustomize;
 use super::yaml::{self, Document};
-use crate::failure::Failure;
 
 const FILE_BYTES_MAX: u64 = 64 << 20;
 
@@ -72,5 +72,5 @@ fn looks_like_resources(path: &Path) -> bool {
 }
 
 fn bytes_of(path: &Path) -> io::Result<Vec<u8>> {
-    crate::input::read_file_or_stdin(path, FILE_BYTES_MAX)
+    ringlane_command::input::read_file_or_stdin(path, FILE_BYTES_MAX)
 }

@@ -4,11 +4,11 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use ringlane_command::failure::Failure;
 use serde_json::Value;
 
 use super::files::File;
 use super::model::CLUSTER_LABEL;
-use crate::failure::Failure;
 
 /// The fields that list files and directories.
 const SOURCES: [&str; 2] = ["resources", "bases"];

@@ -3,11 +3,11 @@
 use std::io;
 use std::path::{Component, Path};
 
+use ringlane_command::failure::Failure;
 use ringlane_properties::Secret;
 
 use super::model::{Declared, Password};
 use super::secrets::SecretResource;
-use crate::failure::Failure;
 use crate::user::read_password;
 
 /// Returns the environment variable that may hold the password of `user`.

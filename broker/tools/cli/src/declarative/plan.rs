@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 
 use ringlane_client::NewTopic;
 use ringlane_client::managed::Names;
+use ringlane_command::failure::Failure;
 use ringlane_sasl::scram::Hash;
 
 use super::model::{Declared, Found, Login, Scope, Topic, User};
 use super::pruning::{self, Verdict};
 use super::step::{Step, TopicChange};
 use super::{passwords, rollback, survey};
-use crate::failure::Failure;
 
 #[derive(Debug, Default)]
 pub(super) struct Plan {

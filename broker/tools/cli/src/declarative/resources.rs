@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ringlane_acl::{Acl, PatternType, Permission, Resource, ResourceType};
+use ringlane_command::failure::Failure;
+use ringlane_command::output::tell;
 use ringlane_properties::{in_unit_of_setting, months_warning};
 use ringlane_sasl::scram::Hash;
 use serde_json::Value;
@@ -11,8 +13,6 @@ use super::field::Field;
 use super::model::{CERTIFICATE_PREFIX, CLUSTER_LABEL, Declared, Password, QUOTAS, Topic, User};
 use super::secrets::{self, SecretResource};
 use super::yaml::Document;
-use crate::failure::Failure;
-use crate::output::tell;
 
 const VERSIONS: [&str; 4] = ["v1", "v1beta2", "v1beta1", "v1alpha1"];
 

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use ringlane_command::failure::Failure;
 use ringlane_properties::Secret;
 
 use super::field::Field;
 use super::model::CLUSTER_LABEL;
-use crate::failure::Failure;
 
 #[derive(Debug)]
 pub(super) struct SecretResource {

@@ -4,8 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ringlane_client::cluster::{self, Reassignment};
 use ringlane_client::managed::{ListManaged, Names};
-use ringlane_client::{Admin, Client, ConfigResource, ConfigSource, Connection, Error};
-use ringlane_client::{ScramUsers, TopicInfo, manage, route};
+use ringlane_client::{
+    Admin, Client, ConfigResource, ConfigSource, Connection, Error, ScramUsers, TopicInfo, manage,
+    route,
+};
+use ringlane_command::failure::Failure;
 use ringlane_properties::Secret;
 use ringlane_reactor::join_bounded;
 use ringlane_sasl::scram::Hash;
@@ -13,7 +16,6 @@ use ringlane_wire::ErrorCode;
 
 use super::model::{Declared, Found, Login, Topic, User, has_prefix};
 use crate::configs::Resource;
-use crate::failure::Failure;
 use crate::{acl, quota};
 
 const AT_ONCE: usize = 32;

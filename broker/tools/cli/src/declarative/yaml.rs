@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
+use ringlane_command::failure::Failure;
 use saphyr_parser::{Event, Parser, ScalarStyle};
 use serde_json::{Map, Value};
 
 use super::{json, scalars};
-use crate::failure::Failure;
 
 const DEPTH_MAX: usize = 64;
 

@@ -3,13 +3,12 @@
 use clap::{Args, Command, Parser};
 use clap_complete::Shell;
 use ringlane_client::{Admin, Client};
-use ringlane_command::profiles;
+use ringlane_command::connect::Connect;
+use ringlane_command::failure::{Failure, Named};
+use ringlane_command::output::{print, print_line};
+use ringlane_command::{hint, profiles};
 
 use super::names::{self, Kind, Wanted};
-use crate::connect::Connect;
-use crate::failure::{Failure, Named};
-use crate::hint;
-use crate::output::{print, print_line};
 
 /// Bash splits its own words at `:` and `=`, so this splits the line again. A client chooses the
 /// name of its group, so names are quoted.

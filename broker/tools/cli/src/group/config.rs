@@ -2,14 +2,13 @@
 
 use clap::Args;
 use ringlane_client::{Admin, Client, ConfigChange, ConfigEntry, ConfigSource};
+use ringlane_command::amounts::convert_settings;
+use ringlane_command::connect::Connect;
+use ringlane_command::failure::Failure;
+use ringlane_command::key_value;
+use ringlane_command::output::{Table, print, print_json};
 use ringlane_properties::did_you_mean;
 use serde_json::json;
-
-use crate::amounts::convert_settings;
-use crate::connect::Connect;
-use crate::failure::Failure;
-use crate::key_value;
-use crate::output::{Table, print, print_json};
 
 /// Show or change the settings of a consumer, share or streams group, also before it exists.
 #[derive(Args, Clone)]

@@ -3,12 +3,11 @@
 use clap::Args;
 use ringlane_client::Client;
 use ringlane_client::groups::{self, Group, GroupType, Member, Progress};
+use ringlane_command::connect::Connect;
+use ringlane_command::failure::{Failure, Named};
+use ringlane_command::hint;
+use ringlane_command::output::{Table, list, print, print_json, print_line, screen_size, tell};
 use serde_json::json;
-
-use crate::connect::Connect;
-use crate::failure::{Failure, Named};
-use crate::hint;
-use crate::output::{Table, list, print, print_json, print_line, screen_size, tell};
 
 /// Show the state of groups, and the committed offset, lag and consumer of each partition.
 #[derive(Args, Clone)]

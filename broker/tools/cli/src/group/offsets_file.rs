@@ -4,17 +4,17 @@
 use std::path::Path;
 
 use ringlane_client::GroupOffset;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::tell;
 use ringlane_properties::decode_text;
 use serde_json::Value;
-
-use crate::failure::Failure;
-use crate::output::tell;
 
 const FILE_BYTES_MAX: u64 = 64 << 20;
 
 /// Of a CSV file that has several groups, only the rows of `group` count.
 pub(super) fn read(path: &Path, group: &str) -> Result<Vec<GroupOffset>, Failure> {
-    let bytes = crate::input::read_file(path, FILE_BYTES_MAX).map_err(|it| it.to_string());
+    let bytes =
+        ringlane_command::input::read_file(path, FILE_BYTES_MAX).map_err(|it| it.to_string());
     let text =
         bytes.and_then(|bytes| Ok(decode_text(&bytes).map_err(|it| it.to_string())?.into_owned()));
     let offsets = text.and_then(|text| parse(&text, group));

@@ -6,14 +6,14 @@ use std::path::PathBuf;
 use clap::{ArgGroup, Args};
 use ringlane_client::groups::{self, GroupType};
 use ringlane_client::{Client, GroupOffset, OffsetAt, Position};
+use ringlane_command::connect::Connect;
+use ringlane_command::failure::{Failure, Named};
+use ringlane_command::hint;
+use ringlane_command::output::{Table, print, print_json, print_line, tell};
+use ringlane_command::position::{self, IsolationLevel, Place};
 use serde_json::json;
 
 use super::{describe, offsets_file};
-use crate::connect::Connect;
-use crate::failure::{Failure, Named};
-use crate::hint;
-use crate::output::{Table, print, print_json, print_line, tell};
-use crate::position::{self, IsolationLevel, Place};
 use crate::question::{cluster_of, confirm, must_ask};
 
 /// The new offset of a partition, and what it means for the group.

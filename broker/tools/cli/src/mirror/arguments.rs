@@ -4,13 +4,14 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use regex::RegexSet;
+use ringlane_client::Client;
 use ringlane_client::mirror::{Change, Credentials, Spec, Tiering, TopicStatus};
-use ringlane_client::{Client, Dialer, Properties};
-use ringlane_transport::TlsSource;
+use ringlane_command::amounts::{self};
+use ringlane_command::failure::Failure;
+use ringlane_properties::{Properties, Unit};
+use ringlane_transport::{Dialer, TlsSource};
 
-use crate::amounts::{self, Unit};
 use crate::cluster::balance::parse_rate;
-use crate::failure::Failure;
 
 #[derive(Args, Clone)]
 pub(super) struct Definition {

@@ -4,9 +4,8 @@ use chrono::{DateTime, SecondsFormat};
 use ringlane_client::mirror::{
     Audit, Checked, MirrorState, MirrorStatus, PromotedPartition, Promotion, Tally, Window,
 };
-
-use crate::escape;
-use crate::output::Table;
+use ringlane_command::escape;
+use ringlane_command::output::Table;
 
 fn word(variant: impl std::fmt::Debug) -> String {
     format!("{variant:?}").to_lowercase()

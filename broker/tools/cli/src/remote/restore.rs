@@ -7,16 +7,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use clap::Args;
+use pass::Results;
 use ringlane_client::remote::{self, ListTopics, PollTakeOver, Restored, TakeOverReport};
 use ringlane_client::{Client, ClientConfig, manage};
+use ringlane_command::amounts::convert_settings;
+use ringlane_command::connect::Connect;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{Table, print, print_json, tell};
+use ringlane_command::progress::in_units;
 use serde_json::json;
-
-use crate::amounts::convert_settings;
-use crate::connect::Connect;
-use crate::failure::Failure;
-use crate::output::{Table, print, print_json, tell};
-use crate::progress::in_units;
-use pass::Results;
 
 const HINT: &str = "`ringlane remote restore --dry-run` lists the stored topics";
 

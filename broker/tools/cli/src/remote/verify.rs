@@ -4,16 +4,16 @@ use std::io;
 use std::path::Path;
 
 use clap::Args;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{Table, print, print_json};
+use ringlane_command::progress::in_units;
 use ringlane_properties::{HIDDEN, expand_home, is_sensitive};
 use ringlane_reactor::{Reactor, ShardConfig, run_shards};
 use ringlane_remote::verify::{self, Depth, Report};
 use ringlane_remote::{Cache, CacheConfig, Error, Location, Store, StoreConfig, catalog, owner};
 use serde_json::json;
 
-use crate::failure::Failure;
 use crate::linked::BrokerLibrary;
-use crate::output::{Table, print, print_json};
-use crate::progress::in_units;
 
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
@@ -77,10 +77,13 @@ impl Verify {
             broker.store_config(None, &settings)
         } else {
             let path = expand_home(Path::new(name));
-            let content = crate::input::read_file(&path, FILE_BYTES_MAX).map_err(|error| {
-                let name = if is_sensitive("", name) { HIDDEN } else { name };
-                format!("cannot read {name}: {error}; a store's URL begins with s3:// or file://")
-            })?;
+            let content =
+                ringlane_command::input::read_file(&path, FILE_BYTES_MAX).map_err(|error| {
+                    let name = if is_sensitive("", name) { HIDDEN } else { name };
+                    format!(
+                        "cannot read {name}: {error}; a store's URL begins with s3:// or file://"
+                    )
+                })?;
             broker.store_config(Some((name, &content)), &settings)
         };
         loaded?.ok_or(format!("{name} does not set ringlane.remote.url"))

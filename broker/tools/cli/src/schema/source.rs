@@ -3,11 +3,10 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use ringlane_command::failure::Failure;
 use ringlane_properties::decode_text;
 use ringlane_schemas::SchemaType;
 use serde_json::{Value, json};
-
-use crate::failure::Failure;
 
 /// Well above the largest schema in UTF-16, so that the registry names its own limit.
 const FILE_BYTES_MAX: u64 = 64 << 20;
@@ -58,7 +57,7 @@ impl Source {
              JSON".to_owned())
             };
         let schema_type = self.schema_type.or(by_name).ok_or_else(unknown)?;
-        let bytes = crate::input::read_file_or_stdin(&self.file, FILE_BYTES_MAX);
+        let bytes = ringlane_command::input::read_file_or_stdin(&self.file, FILE_BYTES_MAX);
         let unreadable = |why: String| format!("cannot read {}: {why}", self.file.display());
         let bytes = bytes.map_err(|error| unreadable(error.to_string()))?;
         let text = decode_text(&bytes).map_err(|error| unreadable(error.to_string()))?.into_owned();

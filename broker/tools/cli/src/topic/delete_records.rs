@@ -3,19 +3,19 @@
 use clap::Args;
 use ringlane_client::route::{self, Target};
 use ringlane_client::{Admin, Client, ConfigResource, Error, OffsetAt, Position};
+use ringlane_command::connect::Connect;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::tell;
+use ringlane_command::position::{self, IsolationLevel, Place};
+use ringlane_command::selection::{self, Topics};
+use ringlane_properties::Unit;
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::DeleteRecordsRequest;
 use ringlane_wire::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};
 use serde_json::json;
 
-use crate::amounts::Unit;
-use crate::connect::Connect;
-use crate::failure::Failure;
 use crate::loss::{self, Change};
-use crate::output::tell;
-use crate::position::{self, IsolationLevel, Place};
 use crate::rows::Rows;
-use crate::selection::{self, Topics};
 
 const REPLICAS_TIMEOUT_MS: i32 = 20_000;
 

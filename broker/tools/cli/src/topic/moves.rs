@@ -5,6 +5,7 @@ use ringlane_balancer::manual::Action;
 use ringlane_client::manage::{self, Call};
 use ringlane_client::route::{self, Target};
 use ringlane_client::{Answer, Client, Error, NodeId};
+use ringlane_command::output::tell;
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::alter_partition_reassignments::{
     ReassignablePartition, ReassignableTopic,
@@ -15,8 +16,6 @@ use ringlane_wire::messages::alter_replica_log_dirs::{
 use ringlane_wire::messages::{
     AlterPartitionReassignmentsRequest, AlterReplicaLogDirsRequest, ManageRequest,
 };
-
-use crate::output::tell;
 
 /// Keeps a call below its limit of 1 MiB, also with the longest topic names.
 const REASSIGNMENTS_PER_CALL: usize = 2000;

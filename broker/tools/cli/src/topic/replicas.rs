@@ -6,15 +6,15 @@ use clap::Args;
 use ringlane_client::balance::{self, BrokerState};
 use ringlane_client::route::{self, Target};
 use ringlane_client::{Client, Error, NodeId, PartitionInfo, cluster};
+use ringlane_command::connect::Connect;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{list, print_line, tell};
+use ringlane_command::selection;
 use ringlane_wire::messages::DescribeLogDirsRequest;
 
 use super::moves::{self, Assignment};
 use super::placement::{Candidate, Placement};
 use crate::configs::Resource;
-use crate::connect::Connect;
-use crate::failure::Failure;
-use crate::output::{list, print_line, tell};
-use crate::selection;
 
 const PROGRESS: &str = "`ringlane cluster moves` shows the progress";
 const MINIMUM_SETTING: &str = "min.insync.replicas";

@@ -3,11 +3,11 @@
 use std::io::{self, IsTerminal};
 
 use clap::Args;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{print, prompt, tell as say};
 use ringlane_tuning::{Applied, Outcome, Planned, Report, SAVED_FILE, apply, plan, revert};
 
 use super::scope::{HostRoot, Scope};
-use crate::failure::Failure;
-use crate::output::{print, prompt, tell as say};
 
 /// Apply the settings that `check` recommends.
 ///

@@ -5,17 +5,17 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
+use ringlane_command::amounts::amount;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{overwrite_line, print, print_json};
+use ringlane_command::owner;
+use ringlane_properties::Unit;
 use ringlane_reactor::{Reactor, ShardConfig, allowed_cpus, run_shards, space};
 use ringlane_tuning::disk::{
     Bounds, BufferedWrites, DiskProfile, Durability, FILE, JournalSizes, Measured, Progress,
     SegmentWriters, measure,
 };
 use ringlane_tuning::{Machine, Root, Topology};
-
-use crate::amounts::{Unit, amount};
-use crate::failure::Failure;
-use crate::output::{overwrite_line, print, print_json};
-use crate::owner;
 
 /// Benchmark the disk of a data directory, and choose the broker's write settings for it.
 ///

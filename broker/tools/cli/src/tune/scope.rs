@@ -3,11 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::tell;
 use ringlane_properties::Property;
 use ringlane_tuning::{KNOBS, Machine, Report, Root, Unread};
-
-use crate::failure::Failure;
-use crate::output::tell;
 
 /// The settings and the working directory of the packaged unit.
 const PACKAGED_SETTINGS: &str = "/etc/ringlane/server.properties";

@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use ringlane_client::webhooks::{BrokerDeliveries, Deliveries, DescribeDeliveries};
 use ringlane_client::{Client, NodeId, cluster, manage};
+use ringlane_command::output::{list, tell};
 use ringlane_reactor::Queue;
-
-use crate::output::{list, tell};
 
 /// The command's own result does not depend on the survey, so a broker that hangs is left out.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(3);

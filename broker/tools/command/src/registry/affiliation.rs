@@ -4,7 +4,7 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-use ringlane_client::Properties;
+use ringlane_properties::Properties;
 use ringlane_reactor::Reactor;
 use ringlane_registry::client::{Client, Error};
 

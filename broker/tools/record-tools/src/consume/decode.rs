@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use clap::ValueEnum;
 use ringlane_batch::Record;
-use ringlane_cli::failure::Failure;
-use ringlane_cli::output::tell;
 use ringlane_client::Fetched;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::tell;
 use ringlane_reactor::Reactor;
 use ringlane_registry::cache::{Cached, SchemaCache};
 use ringlane_registry::client::Client;

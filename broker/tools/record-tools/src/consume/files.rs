@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Component, Path, PathBuf};
 
 use ringlane_batch::Record;
-use ringlane_cli::failure::Failure;
+use ringlane_command::failure::Failure;
 use ringlane_reactor::{Disk, OpenOptions, Reactor};
 
 use super::written::Written;

@@ -167,7 +167,7 @@ impl Format {
             let start = buffer.len();
             part.write(place, record, buffer);
             if !matches!(part, Part::Text(_)) {
-                ringlane_cli::escape::tail(buffer, start);
+                ringlane_command::escape::tail(buffer, start);
             }
         }
     }
@@ -266,8 +266,9 @@ pub(crate) fn insert_bytes(object: &mut Map<String, Value>, name: &str, bytes: O
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use ringlane_batch::{BatchBuilder, BatchView, Codec, TimestampMs};
+
+    use super::*;
 
     fn with_record(check: impl FnOnce(&Record<'_>)) {
         let mut builder = BatchBuilder::new(Codec::None);

@@ -5,8 +5,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_batch::Record;
-use ringlane_cli::escape;
-use ringlane_cli::failure::Failure;
+use ringlane_command::escape;
+use ringlane_command::failure::Failure;
 use ringlane_reactor::{Either, File, Reactor, race};
 
 use super::decode::Decoded;

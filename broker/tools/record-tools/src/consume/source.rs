@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_cli::failure::Failure;
-use ringlane_cli::output::tell;
-use ringlane_cli::position::Place;
 use ringlane_client::{
     Client, Consumer, ConsumerConfig, Error, Fetched, GroupConfig, GroupConsumer, Isolation,
     OffsetAt, OffsetReset, Position,
 };
+use ringlane_command::failure::Failure;
+use ringlane_command::output::tell;
+use ringlane_command::position::Place;
 use ringlane_reactor::Instant;
 
 use super::Consume;

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_cli::failure::Failure;
-use ringlane_cli::output::tell;
 use ringlane_client::{Client, Error, OffsetAt};
+use ringlane_command::failure::Failure;
+use ringlane_command::output::tell;
 use ringlane_reactor::Instant;
 
 /// An offset for each topic and partition.

@@ -1,8 +1,8 @@
 //! Where records go, and how many of them arrived: a group commits no others.
 
 use ringlane_batch::Record;
-use ringlane_cli::failure::Failure;
 use ringlane_client::{Client, Fetched};
+use ringlane_command::failure::Failure;
 
 use super::Consume;
 use super::decode::Decoded;

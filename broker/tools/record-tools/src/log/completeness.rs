@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use ringlane_batch::PartitionIndex;
-use ringlane_cli::output::tell;
+use ringlane_command::output::tell;
 use ringlane_controller::{
     BrokerId, ClusterImage, DIRECTORY_NAME, MetadataLevel, metadata_on_disk,
 };

@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use ringlane_batch::{BatchView, Offset};
-use ringlane_cli::connect::run_on_shard;
-use ringlane_cli::failure::Failure;
-use ringlane_cli::output::print_while_read;
+use ringlane_command::connect::run_on_shard;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::print_while_read;
 use ringlane_reactor::{Disk, Reactor};
 use ringlane_storage::AbortedTransaction;
 use ringlane_storage::inspect::{

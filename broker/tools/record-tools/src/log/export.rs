@@ -9,17 +9,17 @@ mod uncommitted;
 use std::ops::Range;
 
 use ringlane_batch::{BatchView, Offset};
-use ringlane_cli::failure::Failure;
-use ringlane_cli::output::{print_records, tell};
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{print_records, tell};
 use ringlane_reactor::{Disk, Reactor};
 use ringlane_storage::inspect::{PartitionPath, Stored, StoredBatches};
+pub(super) use selection::Selection;
+use source::{Source, UNBOUNDED};
+use uncommitted::Uncommitted;
 
 use super::marker::Marker;
 use super::progress::Progress;
 use crate::consume::format::write_undecoded_json;
-pub(super) use selection::Selection;
-use source::{Source, UNBOUNDED};
-use uncommitted::Uncommitted;
 
 /// No batch is decompressed to more.
 const DECOMPRESSED_BYTES_MAX: usize = 256 << 20;
@@ -123,7 +123,6 @@ impl Export<'_> {
                     tally.exclude(wanted);
                     continue;
                 }
-                Some(_) => continue,
             };
             self.progress.add(batches.take_read_bytes());
             if batch.is_control {

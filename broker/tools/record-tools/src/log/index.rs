@@ -3,10 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use ringlane_cli::amounts::{Unit, amount};
-use ringlane_cli::connect::run_on_shard;
-use ringlane_cli::failure::Failure;
-use ringlane_cli::output::print_line;
+use ringlane_command::amounts::amount;
+use ringlane_command::connect::run_on_shard;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::print_line;
+use ringlane_properties::Unit;
 use ringlane_reactor::{FileLock, Reactor};
 use ringlane_storage::StorageError;
 use ringlane_storage::inspect::{
@@ -68,7 +69,7 @@ impl Tally {
 impl Index {
     pub(crate) fn run(self) -> Result<(), Failure> {
         if self.rebuild {
-            ringlane_cli::owner::keep(&self.dir)?;
+            ringlane_command::owner::keep(&self.dir)?;
         }
         run_on_shard(move |reactor| self.clone().index(reactor))
     }

@@ -5,7 +5,7 @@ use std::io::{self, IsTerminal};
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_cli::output::{overwrite_line, tell};
+use ringlane_command::output::{overwrite_line, tell};
 use ringlane_reactor::{Queue, Reactor, Task};
 
 /// Nothing is told before.

@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use ringlane_cli::connect::run_on_shard;
-use ringlane_cli::failure::Failure;
-use ringlane_cli::output::{Table, print, print_json, print_line};
+use ringlane_command::connect::run_on_shard;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{Table, print, print_json, print_line};
 use ringlane_reactor::Reactor;
 use ringlane_storage::inspect::{LogRecovery, Target};
 use ringlane_storage::partition_directory_name;

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use ringlane_cli::failure::Failure;
+use ringlane_command::failure::Failure;
 use ringlane_config::log_claim::{Claim, is_missing};
 use ringlane_controller::{ClusterImage, DIRECTORY_NAME, image_on_disk};
 use ringlane_reactor::Disk;

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use ringlane_cli::connect::run_on_shard;
-use ringlane_cli::failure::Failure;
-use ringlane_cli::output::{Table, print, print_line, tell};
+use ringlane_command::connect::run_on_shard;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{Table, print, print_line, tell};
 use ringlane_reactor::Reactor;
 use ringlane_storage::inspect::{
     FileKind, LogReport, PartitionPath, Problem, Remedy, Target, verify_log,

@@ -1,10 +1,10 @@
 //! Notices that `produce` creates its topic, which a typo in the name also does.
 
-use ringlane_cli::failure::Named;
-use ringlane_cli::hint;
-use ringlane_cli::output::tell;
 use ringlane_client::Client;
 use ringlane_client::route::{self, Target};
+use ringlane_command::failure::Named;
+use ringlane_command::hint;
+use ringlane_command::output::tell;
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::MetadataRequest;
 use ringlane_wire::messages::metadata::MetadataRequestTopic;

@@ -4,9 +4,9 @@ use std::borrow::Cow;
 
 use clap::Args;
 use ringlane_batch::Header;
-use ringlane_cli::connect::Connect;
-use ringlane_cli::failure::Failure;
-use ringlane_cli::registry::RegistryUrl;
+use ringlane_command::connect::Connect;
+use ringlane_command::failure::Failure;
+use ringlane_command::registry::RegistryUrl;
 use ringlane_reactor::Reactor;
 use ringlane_registry::client::Client;
 use ringlane_schemas::Schema;

@@ -3,9 +3,9 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use ringlane_cli::failure::Failure;
-use ringlane_cli::input;
-use ringlane_cli::output::tell;
+use ringlane_command::failure::Failure;
+use ringlane_command::input;
+use ringlane_command::output::tell;
 use ringlane_properties::decode_text;
 use ringlane_reactor::Reactor;
 

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use ringlane_cli::position::rfc3339_ms;
+use ringlane_command::position::rfc3339_ms;
 use ringlane_schemas::without_whitespace;
 use serde_json::value::RawValue;
 

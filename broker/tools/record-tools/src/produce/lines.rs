@@ -3,10 +3,10 @@
 use std::io::{self, IsTerminal};
 
 use ringlane_batch::Header;
-use ringlane_cli::failure::Failure;
-use ringlane_cli::input::{TYPED_LINE_BYTES_MAX, cut_line};
-use ringlane_cli::output::tell;
 use ringlane_client::ProducerRecord;
+use ringlane_command::failure::Failure;
+use ringlane_command::input::{TYPED_LINE_BYTES_MAX, cut_line};
+use ringlane_command::output::tell;
 use ringlane_reactor::Reactor;
 
 use super::Sink;

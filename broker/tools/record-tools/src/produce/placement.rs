@@ -3,9 +3,9 @@
 use std::cell::{Cell, OnceCell};
 
 use clap::ValueEnum;
-use ringlane_cli::output::tell;
 use ringlane_client::keys::{KeySample, Partitioner};
 use ringlane_client::{Client, Error, ProducerRecord};
+use ringlane_command::output::tell;
 
 #[derive(Clone, Copy, ValueEnum)]
 pub(super) enum PartitionerArg {

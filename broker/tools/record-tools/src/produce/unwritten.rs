@@ -3,8 +3,8 @@
 
 use std::ops::Range;
 
-use ringlane_cli::failure::Failure;
 use ringlane_client::{Error, FailedRecords, Refusal};
+use ringlane_command::failure::Failure;
 use ringlane_wire::ErrorCode;
 
 use super::line_numbers::LineNumbers;

@@ -115,7 +115,7 @@ fn a_reassignment_retains_the_other_copies_until_its_target_is_repaired() {
             cluster.fence(2, true);
             report(&mut cluster, 1, Some(fault));
             let replica = cluster.state().replicas[0];
-            let core_move = BalanceAction::MoveCore(replica, crate::CoreIndex(1 - replica.core.0));
+            let core_move = BalanceAction::MoveCore(replica, crate::ShardIndex(1 - replica.core.0));
             let may_move = level == MetadataLevel::V3 || fault == ReplicaFault::Offline;
             assert_eq!(core_move.is_possible(&cluster.0, FIRST), may_move);
             assert!(cluster.reassign(Some(&[1])));

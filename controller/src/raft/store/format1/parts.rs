@@ -10,7 +10,7 @@ use crate::command::{
     ConfigAlteration, ConfigChange, ConfigResource, CoreMove, ManualAssignment, NewPartitions,
     NewTopic,
 };
-use crate::image::{BrokerId, CoreEndpoint, CoreIndex, Endpoint, Replica};
+use crate::image::{BrokerId, CoreEndpoint, Endpoint, Replica, ShardIndex};
 use crate::raft::store::records::LogIdRecord;
 
 pub(super) fn convert<Old, New: From<Old>>(items: Vec<Old>) -> Vec<New> {
@@ -55,7 +55,7 @@ pub(super) struct CoreEndpoint1 {
 
 impl From<CoreEndpoint1> for CoreEndpoint {
     fn from(old: CoreEndpoint1) -> Self {
-        Self { core: CoreIndex(old.core), endpoint: old.endpoint.into() }
+        Self { core: ShardIndex(old.core), endpoint: old.endpoint.into() }
     }
 }
 
@@ -67,7 +67,7 @@ pub(super) struct Replica1 {
 
 impl From<Replica1> for Replica {
     fn from(old: Replica1) -> Self {
-        Self { broker: BrokerId(old.broker), core: CoreIndex(old.core) }
+        Self { broker: BrokerId(old.broker), core: ShardIndex(old.core) }
     }
 }
 
@@ -137,7 +137,7 @@ impl From<CoreMove1> for CoreMove {
             topic: TopicId(old.topic),
             partition: PartitionIndex(old.partition),
             broker: BrokerId(old.broker),
-            core: CoreIndex(old.core),
+            core: ShardIndex(old.core),
         }
     }
 }

@@ -3,7 +3,7 @@
 use ringlane_batch::{LeaderEpoch, TopicId};
 
 use super::*;
-use crate::image::{CoreIndex, Endpoint, Partition, Replica};
+use crate::image::{Endpoint, Partition, Replica, ShardIndex};
 use crate::raft::store::format1::{LogGroup1, Snapshot1};
 use crate::raft::store::frame::{self, Kind};
 
@@ -54,7 +54,7 @@ fn snapshot() -> (SnapshotMeta, ClusterImage) {
         leader: Some(BrokerId(1)),
         leader_epoch: LeaderEpoch(2),
         partition_epoch: 3,
-        replicas: vec![Replica { broker: BrokerId(1), core: CoreIndex(1) }],
+        replicas: vec![Replica { broker: BrokerId(1), core: ShardIndex(1) }],
         adding: vec![BrokerId(1)],
         removing: Vec::new(),
         isr: vec![BrokerId(1)],

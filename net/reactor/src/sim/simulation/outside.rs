@@ -7,7 +7,7 @@ use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
-use super::{ClockFaults, DiskFaults, HostId, NetworkFaults, Simulation, World};
+use super::{DiskFaults, HostId, NetworkFaults, Simulation, World};
 use crate::sim::ReadFault;
 
 /// The disk of a host, for an oracle that runs in a task and so cannot borrow the [`Simulation`].

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use ringlane::security::Operation::{All, ClusterAction, Read, Write};
-use ringlane::security::Permission::{Allow, Deny};
-use ringlane::security::{Resource, ResourceType};
+use ringlane_acl::Operation::{All, ClusterAction, Read, Write};
+use ringlane_acl::Permission::{Allow, Deny};
+use ringlane_acl::{Resource, ResourceType};
 use ringlane_reactor::sim::{CrashKind, Options};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::FetchRequest;

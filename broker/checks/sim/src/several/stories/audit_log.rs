@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use ringlane::security::Operation::Write;
-use ringlane::security::Permission::Allow;
+use ringlane_acl::Operation::Write;
+use ringlane_acl::Permission::Allow;
 use ringlane_reactor::sim::Options;
 use ringlane_wire::messages::{CreateAclsRequest, ListGroupsRequest};
 

@@ -4,7 +4,7 @@ mod disks;
 
 use std::time::Duration;
 
-use ringlane::security::{Operation, Permission, Resource, ResourceType};
+use ringlane_acl::{Operation, Permission, Resource, ResourceType};
 use ringlane_batch::Codec;
 use ringlane_client::balance::{BrokerState, Change, Describe, DryRun, SetCore, THROTTLE_SETTING};
 use ringlane_client::manage::Call;

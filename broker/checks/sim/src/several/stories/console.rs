@@ -5,11 +5,12 @@ mod resend;
 
 use std::time::Duration;
 
-use ringlane::security::{Operation, Permission};
+use ringlane_acl::{Operation, Permission};
 use ringlane_batch::Codec;
 use ringlane_http::ClientConfig;
+use ringlane_properties::Properties;
 use ringlane_reactor::sim::{CrashKind, Options};
-use ringlane_transport::{Properties, SecurityProtocol, TlsContext, TlsRole, TlsSource};
+use ringlane_transport::{SecurityProtocol, TlsContext, TlsRole, TlsSource};
 use serde_json::{Value, json};
 
 use super::{TOPIC, create, insist, leader_and_follower, put};

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use ringlane::security::Operation::Describe;
-use ringlane::security::Permission::Deny;
+use ringlane_acl::Operation::Describe;
+use ringlane_acl::Permission::Deny;
 use ringlane_reactor::sim::Options;
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::{ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest};

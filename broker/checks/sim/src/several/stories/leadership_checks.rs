@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use ringlane::security::Operation::{All, Describe};
-use ringlane::security::Permission::{Allow, Deny};
+use ringlane_acl::Operation::{All, Describe};
+use ringlane_acl::Permission::{Allow, Deny};
 use ringlane_reactor::sim::Options;
 use ringlane_wire::messages::create_acls::AclCreation;
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use ringlane::security::Operation::Describe;
-use ringlane::security::Permission::Deny;
+use ringlane_acl::Operation::Describe;
+use ringlane_acl::Permission::Deny;
 use ringlane_client::load::{self, DescribeLoad, Load};
 use ringlane_reactor::sim::{CrashKind, Options};
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ringlane::security::{Operation, Permission};
+use ringlane_acl::{Operation, Permission};
 use ringlane_wire::ErrorCode;
 use serde_json::{Value, json};
 
@@ -116,7 +116,7 @@ fn the_acls_of_a_topic_grant_only_in_the_context_that_it_names() {
         // An ACL for somebody else ends the access that everyone has to an unprotected name.
         let mut foreign = guarded::acl(Permission::Allow, Operation::All, "@:.");
         foreign.principal = "User:other";
-        foreign.resource_pattern_type = ringlane::security::PatternType::Prefixed.code();
+        foreign.resource_pattern_type = ringlane_acl::PatternType::Prefixed.code();
         let acls = [foreign, guarded::acl(Permission::Allow, Operation::All, TOPIC)];
         guarded::create(&mut client, &acls).await.unwrap();
     });

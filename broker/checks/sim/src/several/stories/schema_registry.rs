@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ringlane::security::{Operation, Permission, ResourceType};
+use ringlane_acl::{Operation, Permission, ResourceType};
 use ringlane_batch::Codec;
 use ringlane_reactor::Queue;
 use ringlane_reactor::sim::{CrashKind, Options};

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use ringlane::security::Operation::{All, Create, Describe, Write};
-use ringlane::security::Permission::{Allow, Deny};
+use ringlane_acl::Operation::{All, Create, Describe, Write};
+use ringlane_acl::Permission::{Allow, Deny};
 use ringlane_reactor::sim::{CrashKind, Options};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::DescribeConfigsRequest;
@@ -66,7 +66,7 @@ fn internal_topics_are_created_with_the_members_permissions() {
         insist(client, async |client| client.find_coordinator(GROUP).await).await;
         let on_cluster = |permission, operation| {
             let mut entry = acl(permission, operation, "kafka-cluster");
-            entry.resource_type = ringlane::security::ResourceType::Cluster.code();
+            entry.resource_type = ringlane_acl::ResourceType::Cluster.code();
             entry
         };
 

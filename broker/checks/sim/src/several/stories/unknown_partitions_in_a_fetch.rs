@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use ringlane::security::Operation::{Describe, Read};
-use ringlane::security::Permission::{Allow, Deny};
+use ringlane_acl::Operation::{Describe, Read};
+use ringlane_acl::Permission::{Allow, Deny};
 use ringlane_reactor::Queue;
 use ringlane_reactor::sim::Options;
 use ringlane_wire::ErrorCode;

@@ -110,7 +110,7 @@ fn nothing_moves_in_a_cluster_that_the_controller_has_just_placed() {
 fn topics_are_spread_although_the_totals_are_even() {
     let mut model = placed(&[4], &[(16, 1); 4]);
     for (at, item) in model.items.iter_mut().enumerate() {
-        item.places[0].0.core = CoreIndex(at as u16 / 16);
+        item.places[0].0.core = ShardIndex(at as u16 / 16);
     }
     // Of each topic's 16 leaders, five may stay, and four would in a perfect spread.
     let moves = rebalance(&mut model);
@@ -127,7 +127,7 @@ fn one_plan_spreads_every_topic_and_the_next_moves_nothing() {
             item.rate = (seed % 2) << random.below(24);
             for (place, node) in item.places.iter_mut().zip(&item.replicas) {
                 let core = u16::from(item.id.topic.0[0]) + random.below(2) as u16;
-                place.0.core = CoreIndex(core % model.nodes[*node].core_count);
+                place.0.core = ShardIndex(core % model.nodes[*node].core_count);
             }
         }
         rebalance(&mut model);
@@ -142,7 +142,7 @@ fn one_plan_spreads_every_topic_and_the_next_moves_nothing() {
 fn pinned_leaders_stay_and_the_others_make_room() {
     let mut model = placed(&[4], &[(8, 1)]);
     for (at, item) in model.items.iter_mut().enumerate() {
-        item.places[0] = (Replica { broker: BrokerId(1), core: CoreIndex(0) }, at >= 5);
+        item.places[0] = (Replica { broker: BrokerId(1), core: ShardIndex(0) }, at >= 5);
     }
     assert_eq!((rebalance(&mut model), rebalance(&mut model)), (3, 0));
 }
@@ -150,7 +150,7 @@ fn pinned_leaders_stay_and_the_others_make_room() {
 #[test]
 fn a_rebalance_keeps_the_first_of_many_cores_lighter() {
     let mut model = placed(&[8], &[(1, 1); 75]);
-    model.items.iter_mut().for_each(|item| item.places[0].0.core = CoreIndex(1));
+    model.items.iter_mut().for_each(|item| item.places[0].0.core = ShardIndex(1));
     rebalance(&mut model);
     assert_eq!(leaders(&model).values().map(|cores| cores[0]).sum::<usize>(), 5);
 }
@@ -159,7 +159,7 @@ fn a_rebalance_keeps_the_first_of_many_cores_lighter() {
 fn followers_on_one_core_are_spread_although_the_leaders_are_even() {
     for core_counts in [[4, 4], [4, 2]] {
         let mut model = placed(&core_counts, &[(32, 2)]);
-        model.items.iter_mut().for_each(|item| item.places[1].0.core = CoreIndex(0));
+        model.items.iter_mut().for_each(|item| item.places[1].0.core = ShardIndex(0));
         assert!(rebalance(&mut model) > 0, "{core_counts:?}");
     }
 }

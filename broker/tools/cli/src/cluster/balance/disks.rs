@@ -7,10 +7,13 @@ mod report;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use report::{Directory, Move, Report};
 use ringlane_balancer::disks::{DescribeHomes, Homes, Layout, Obstacle};
 use ringlane_batch::PartitionIndex;
 use ringlane_client::log_dirs::{self, LogDir};
 use ringlane_client::{Client, Error, NodeId, balance, cluster, manage};
+use ringlane_command::failure::Failure;
+use ringlane_command::output::tell;
 use ringlane_controller::DIRECTORY_NAME;
 use ringlane_storage::can_have_copy;
 use ringlane_wire::ErrorCode;
@@ -18,10 +21,7 @@ use serde_json::Value;
 
 use super::How;
 use crate::configs::Resource;
-use crate::failure::Failure;
-use crate::output::tell;
 use crate::topic::moves::{check_permission, cordoned_brokers, move_logs};
-use report::{Directory, Move, Report};
 
 const THROTTLE_SETTING: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
 const FULLNESS_SETTING: &str = "ringlane.balance.disk.max.percent";
@@ -231,7 +231,6 @@ fn add(report: &mut Report, directories: &[LogDir], layout: &Layout, percent: u6
              broker, use `ringlane cluster decommission`",
             name(at)
         ),
-        other => format!("{other:?}"),
     }));
 }
 

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use ringlane_client::balance::{
     Blocked, BrokerPlan, BrokerStatus, CatchUp, Load, Move, Plan, Status,
 };
+use ringlane_command::escape;
+use ringlane_command::output::{Table, list};
 
-use crate::escape;
-use crate::output::{Table, list};
 use crate::rows::size;
 
 /// Returns a table and an empty line, or nothing without rows.

@@ -8,13 +8,13 @@ use ringlane_client::Client;
 use ringlane_client::balance::{
     self, Blocked, BrokerState, BrokerStatus, Change, Move, Reason, Status,
 };
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{overwrite_line, print, print_json, tell};
 use ringlane_reactor::Instant;
 use serde_json::json;
 
 use super::text;
 use crate::cluster::quorum;
-use crate::failure::Failure;
-use crate::output::{overwrite_line, print, print_json, tell};
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The time between progress lines that go to a file.

@@ -5,11 +5,10 @@ use std::time::Duration;
 
 use ringlane_client::remote::{PollRestore, Restore, RestoreProgress, Restored};
 use ringlane_client::{Client, Error, manage};
+use ringlane_command::failure::Failure;
+use ringlane_command::output::tell;
 use ringlane_reactor::Instant;
 use ringlane_wire::ErrorCode;
-
-use crate::failure::Failure;
-use crate::output::tell;
 
 const TOPICS_AT_ONCE: usize = 4;
 const FIRST_REPORT: Duration = Duration::from_secs(2);

@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use ringlane_client::remote::{PollTakeOver, TakeOverReport};
 use ringlane_client::{Client, manage};
+use ringlane_command::failure::Failure;
+use ringlane_command::output::tell;
 use ringlane_wire::ErrorCode;
-
-use crate::failure::Failure;
-use crate::output::tell;
 
 const FIRST_REPORT: Duration = Duration::from_secs(2);
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);

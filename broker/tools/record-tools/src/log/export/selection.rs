@@ -6,12 +6,12 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use ringlane_batch::{Offset, PartitionIndex, TopicId};
-use ringlane_cli::amounts::Unit;
-use ringlane_cli::failure::Failure;
-use ringlane_cli::output::{list, tell};
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{list, tell};
 use ringlane_controller::{
     BrokerId, ClusterImage, DIRECTORY_NAME, Partition, RecordKind, Topic, metadata_on_disk,
 };
+use ringlane_properties::Unit;
 use ringlane_reactor::{Disk, Reactor};
 use ringlane_remote::Head;
 use ringlane_storage::inspect::{self, FileKind, PartitionPath, StoredLog, Target};

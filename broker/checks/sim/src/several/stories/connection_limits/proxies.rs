@@ -3,8 +3,8 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use ringlane::security::Operation::All;
-use ringlane::security::Permission::Allow;
+use ringlane_acl::Operation::All;
+use ringlane_acl::Permission::Allow;
 use ringlane_batch::Codec;
 use ringlane_reactor::sim::{CrashKind, HostId, Options};
 use ringlane_reactor::{Reactor, Stream};

@@ -1,8 +1,8 @@
 //! A mirror grants no more than its source, and its changes are in the audit log.
 
-use ringlane::security::Operation::{All, Describe, Read};
-use ringlane::security::Permission::{Allow, Deny};
-use ringlane::security::{Operation, PatternType};
+use ringlane_acl::Operation::{All, Describe, Read};
+use ringlane_acl::Permission::{Allow, Deny};
+use ringlane_acl::{Operation, PatternType};
 use ringlane_transport::SecurityProtocol;
 use ringlane_wire::messages::DescribeAclsRequest;
 use ringlane_wire::messages::create_acls::AclCreation;

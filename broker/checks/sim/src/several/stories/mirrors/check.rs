@@ -1,8 +1,8 @@
 //! `mirror check` names what would stop a move, and its remedies work.
 
-use ringlane::security::Operation::All;
-use ringlane::security::Permission::Allow;
-use ringlane::security::ResourceType;
+use ringlane_acl::Operation::All;
+use ringlane_acl::Permission::Allow;
+use ringlane_acl::ResourceType;
 use ringlane_client::mirror::{Check, Severity};
 use ringlane_wire::messages::alter_client_quotas::{EntityData, EntryData, OpData};
 use ringlane_wire::messages::create_acls::AclCreation;

@@ -1,11 +1,12 @@
 //! What follows the source while a mirror runs, and who may manage it.
 
-use ringlane::security::Operation::{All, Describe, Read};
-use ringlane::security::Permission::{Allow, Deny};
-use ringlane::security::ResourceType;
+use ringlane_acl::Operation::{All, Describe, Read};
+use ringlane_acl::Permission::{Allow, Deny};
+use ringlane_acl::ResourceType;
 use ringlane_client::mirror::{Check, Omissions, Severity};
-use ringlane_client::{Admin, ClientConfig, ConfigChange, ConfigResource, SecurityProtocol};
+use ringlane_client::{Admin, ClientConfig, ConfigChange, ConfigResource};
 use ringlane_reactor::sim::CrashKind;
+use ringlane_transport::SecurityProtocol;
 use ringlane_wire::messages::create_acls::AclCreation;
 
 use super::*;

@@ -1,6 +1,6 @@
 //! With an authorizer, only some callers get the metrics that have names.
 
-use ringlane::security::{Acl, Operation, PatternType, Permission, Resource, ResourceType};
+use ringlane_acl::{Acl, Operation, PatternType, Permission, Resource, ResourceType};
 use ringlane_client::metrics::ReadMetrics;
 use ringlane_client::{AclBinding, Acls, Admin, Client, NewTopic, ScramUsers, manage};
 use ringlane_wire::ErrorCode;

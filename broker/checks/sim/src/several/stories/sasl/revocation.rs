@@ -5,9 +5,10 @@ use std::time::Duration;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use ringlane_client::users::Dependents;
 use ringlane_client::webhooks::{CreateEndpoint, ListEndpoints, Secret};
-use ringlane_client::{Admin, Client, ClientConfig, Dialer, NewTopic, ScramUsers, manage};
+use ringlane_client::{Admin, Client, ClientConfig, NewTopic, ScramUsers, manage};
 use ringlane_reactor::Reactor;
 use ringlane_sasl::scram::Hash;
+use ringlane_transport::Dialer;
 use ringlane_wire::ErrorCode;
 
 use super::credentials::{PROBE_PREAMBLE, Token};

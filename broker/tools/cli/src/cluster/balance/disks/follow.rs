@@ -5,11 +5,11 @@ use std::io::{self, IsTerminal};
 
 use ringlane_client::log_dirs::{self, LogDir};
 use ringlane_client::{Client, NodeId};
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{overwrite_line, tell};
 
 use super::report::Move;
 use crate::cluster::balance::watch::{LINE_INTERVAL, PATIENCE, POLL_INTERVAL};
-use crate::failure::Failure;
-use crate::output::{overwrite_line, tell};
 use crate::rows::size;
 
 /// Where a log is.

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use ringlane_balancer::disks::{Load, Reason};
 use ringlane_client::NodeId;
+use ringlane_command::failure::Failure;
+use ringlane_command::output::{print, print_json};
 use serde_json::{Value, json};
 
 use crate::cluster::balance::text::{change, duration, remarks, section};
-use crate::failure::Failure;
-use crate::output::{print, print_json};
 use crate::rows::size;
 
 #[derive(Clone)]

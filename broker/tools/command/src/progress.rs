@@ -80,6 +80,7 @@ impl Counts {
     }
 }
 
+/// Formats a number of bytes for people.
 pub fn in_units(bytes: u64) -> String {
     match bytes {
         0..10_000 => format!("{bytes} bytes"),

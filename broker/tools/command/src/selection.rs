@@ -9,6 +9,7 @@ use crate::output::tell;
 
 // Topics by name or by pattern.
 #[derive(Args, Clone)]
+#[expect(missing_docs, reason = "clap would print it as the description of each command")]
 pub struct Topics {
     /// The topics.
     #[arg(required = true, value_name = "TOPIC")]
@@ -40,7 +41,7 @@ impl Topics {
     }
 
     /// Like [`Self::resolve`], but no pattern selects the schema registry's topic.
-    pub(crate) async fn resolve_for_change(&self, client: &Client) -> Result<Vec<String>, Failure> {
+    pub async fn resolve_for_change(&self, client: &Client) -> Result<Vec<String>, Failure> {
         let (mut names, schemas) = (self.resolve(client).await?, ringlane_registry::TOPIC);
         let is_named = self.names.iter().any(|name| name == schemas);
         if !is_named && names.iter().any(|name| name == schemas) {

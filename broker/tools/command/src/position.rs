@@ -4,10 +4,9 @@ mod last;
 
 use clap::ValueEnum;
 use ringlane_client::{Client, Error, Isolation, OffsetAt, Position, is_plausible_timestamp};
+use ringlane_properties::Unit;
 
-use crate::amounts::Unit;
 use crate::failure::Failure;
-use crate::rows;
 
 /// The values of Kafka's `isolation.level`.
 #[derive(ValueEnum, Clone, Copy)]
@@ -33,6 +32,7 @@ impl From<IsolationLevel> for Isolation {
 /// A place in each partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
+    /// A position that the broker resolves.
     At(Position),
     /// So many records before the end.
     Last(i64),
@@ -89,7 +89,7 @@ fn as_time_ms(number: i64) -> Option<i64> {
 
 /// Nothing is guessed, because records may well have timestamps in another unit.
 fn implausible(ms: i64) -> String {
-    let meant = as_time_ms(ms).map(|ms| format!("for {}, write @{ms}; ", rows::time(ms)));
+    let meant = as_time_ms(ms).map(|ms| format!("for {}, write @{ms}; ", time(ms)));
     format!(
         "@ takes milliseconds since 1970, and {ms} of them is no time from 1973 to 2286; {}any \
          other time can be written as in 1970-01-01T00:00:05.250Z",
@@ -127,7 +127,7 @@ impl Place {
         Err(Failure::Usage(format!(
             "{option} {offset} is an offset that no partition has reached; for the time {}, write \
              @{ms}, and for the end, latest",
-            rows::time(ms)
+            time(ms)
         )))
     }
 
@@ -184,6 +184,12 @@ impl Place {
             }
         }
     }
+}
+
+/// Formats milliseconds since 1970 in RFC 3339.
+pub fn time(ms: i64) -> String {
+    let time = jiff::Timestamp::from_millisecond(ms).ok().filter(|_| ms >= 0);
+    time.map_or("-".to_owned(), |time| format!("{time:.0}"))
 }
 
 /// Milliseconds since 1970-01-01T00:00:00Z of a time in RFC 3339.

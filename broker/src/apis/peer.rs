@@ -31,6 +31,8 @@ pub(crate) struct Peer {
     session: RefCell<Rc<Session>>,
     /// What its last login has proved.
     pub(crate) proof: RefCell<Option<Box<Proof>>>,
+    /// Whether a request is changing credentials, which may be its own. `None` if none ever has.
+    pub(crate) is_changing_credentials: Cell<Option<bool>>,
     /// When its next request may be taken up, if it has used more than its quota.
     pub(crate) paused_until: Cell<Option<Instant>>,
     /// The end of the pause that its last request earned under `request_percentage`.
@@ -190,6 +192,7 @@ impl Peer {
             is_at_core_endpoint: false,
             session: RefCell::new(Rc::new(Session::anonymous(address, listener))),
             proof: RefCell::default(),
+            is_changing_credentials: Cell::default(),
             paused_until: Cell::default(),
             has_stale_metadata: Cell::default(),
             has_refused_batch: Cell::default(),
@@ -220,6 +223,14 @@ impl Peer {
         let meter = self.meter.borrow().clone();
         let _running = meter.as_ref().map(Meter::start);
         work()
+    }
+
+    /// Runs `change`, and keeps the connection open for its response even if it revokes the login.
+    pub(super) async fn change_credentials<T>(&self, change: impl Future<Output = T>) -> T {
+        self.is_changing_credentials.set(Some(true));
+        let result = change.await;
+        self.is_changing_credentials.set(Some(false));
+        result
     }
 
     /// Makes its next fetch a bulk read if the last one took much from files, or had to leave some

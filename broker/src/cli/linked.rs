@@ -43,11 +43,13 @@ impl BrokerLibrary for Library {
         overrides: &[String],
     ) -> Result<NodeSettings, Failure> {
         let config = sources::load(file, overrides).map_err(Failure::Usage)?.config;
-        let mut node = NodeSettings::default();
-        node.node_id = config.node_id;
-        node.cluster_id = Some(config.cluster_id.clone()).filter(|id| !id.is_empty());
-        node.is_controller = config.is_controller();
-        node.quorum = config.quorum();
+        let mut node = NodeSettings {
+            node_id: config.node_id,
+            cluster_id: Some(config.cluster_id.clone()).filter(|id| !id.is_empty()),
+            is_controller: config.is_controller(),
+            quorum: config.quorum(),
+            ..NodeSettings::default()
+        };
         node.log_directories
             .extend(config.log_directories().into_iter().filter(|_| config.is_broker()));
         node.metadata_directory = config.metadata_directory();

@@ -70,13 +70,12 @@ pub(super) async fn finish_first_request(connection: &Connection) {
 /// cannot log in again to ask for the result.
 pub(super) async fn finish_credential_change(connection: &Connection) {
     let reactor = &connection.shard.reactor;
-    let is_owed =
-        || connection.answers.borrow().iter().any(|it| it.measured.may_change_credentials());
-    if !is_owed() {
+    let is_changing = &connection.peer.is_changing_credentials;
+    if is_changing.get().is_none() {
         return;
     }
     let deadline = reactor.now() + CREDENTIAL_CHANGE_MAX;
-    while is_owed() && reactor.now() < deadline {
+    while is_changing.get() == Some(true) && reactor.now() < deadline {
         reactor.sleep(POLL_INTERVAL).await;
     }
     reactor.sleep(LINGER).await;

@@ -96,15 +96,13 @@ impl Metadata for ImageView {
 
     fn streams_settings(&self, group_id: &str) -> StreamsSettings {
         let group = GroupSettings::of(&self.config, &self.image, group_id);
-        let settings = StreamsSettings {
+        StreamsSettings {
             standby_count: group.streams_num_standby_replicas as usize,
             rack_tags: group.streams_rack_aware_assignment_tags.0,
             initial_delay_ms: group.streams_initial_rebalance_delay_ms,
             task_offset_interval_ms: group.streams_task_offset_interval_ms,
             acceptable_recovery_lag: group.streams_acceptable_recovery_lag,
-            ..StreamsSettings::default()
-        };
-        settings
+        }
     }
 
     fn share_priorities(&self, group_id: &str) -> Vec<String> {

@@ -218,10 +218,6 @@ impl Measured {
         self.api == Some(ApiKey::Produce)
     }
 
-    pub(crate) fn may_change_credentials(&self) -> bool {
-        matches!(self.api, Some(ApiKey::AlterUserScramCredentials | ApiKey::Manage))
-    }
-
     /// Returns whether clients send it before they count a connection as open.
     pub(crate) fn is_handshake(&self) -> bool {
         use ApiKey::{ApiVersions, SaslAuthenticate, SaslHandshake};

@@ -77,7 +77,6 @@ impl TieringState {
                 directory: cache_directory(config),
                 disk_bytes_max: config.remote_cache_bytes as u64,
                 memory_bytes_max: config.remote_memory_bytes.try_into().ok(),
-                ..CacheConfig::default()
             };
             Cache::sharing(&Store::new(reactor, store), cache, pools.clone())
         });

@@ -174,15 +174,13 @@ fn sample_broker(shard: &Shard) -> Sample {
 }
 
 fn sample_core(shard: &Shard) -> Core {
-    let core = Core {
+    Core {
         cpu_us: shard.reactor.cpu_time().as_micros() as u64,
         received_bytes: shard.metrics.bytes_received.value(),
         sent_bytes: shard.metrics.bytes_sent.value(),
         requests: shard.metrics.requests.value(),
         connections: shard.metrics.connections(),
-        ..Core::default()
-    };
-    core
+    }
 }
 
 pub(super) async fn metrics(request: &Request, _: ReadMetrics) -> Result<String, Failure> {

@@ -34,7 +34,7 @@ pub(super) async fn rotate(request: &Request, call: RotatePassword) -> Result<()
         let changes = plan(&shard.image.current(), &call, shard.reactor.wall_clock_ms())?;
         metadata_records::alter(request, changes).await
     };
-    let result = result.await;
+    let result = request.peer.change_credentials(result).await;
     let code = result.as_ref().map_or_else(|failure| failure.0, |()| ErrorCode::NONE);
     request.audit(Resource::user(principal.as_str()), code, || {
         let hashes = call.passwords.iter().filter_map(|(salt, _)| Hash::from_code(salt.mechanism));

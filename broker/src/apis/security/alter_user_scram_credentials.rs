@@ -36,6 +36,10 @@ struct Alteration<'a> {
 }
 
 pub(in crate::apis) async fn handle(request: Request) -> Handled {
+    request.peer.clone().change_credentials(alter(request)).await
+}
+
+async fn alter(request: Request) -> Handled {
     let message: AlterUserScramCredentialsRequest = request.decode()?;
     let is_allowed = request.authorize(Operation::Alter, Resource::CLUSTER);
     let mut state = if is_allowed { Ok(()) } else { Err(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) };

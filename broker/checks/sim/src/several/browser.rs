@@ -29,8 +29,8 @@ pub(super) struct Browser {
 
 impl Browser {
     pub(super) fn new(reactor: &Reactor, base: String) -> Self {
-        let mut config = ClientConfig::default();
-        config.request_timeout = Duration::from_secs(10);
+        let config =
+            ClientConfig { request_timeout: Duration::from_secs(10), ..ClientConfig::default() };
         let headers = [("content-type", "application/json".to_owned())].into();
         Self { http: ringlane_http::Client::new(reactor, config), base, headers }
     }

@@ -63,8 +63,7 @@ impl Sender<'_> {
         if self.rng.one_in(2) {
             return Some(Some(SECOND));
         }
-        let mut revoke = RevokeEndpoint::default();
-        revoke.name = NAME.into();
+        let revoke = RevokeEndpoint { name: NAME.into(), ..RevokeEndpoint::default() };
         self.change(scheme, &revoke).await;
         (!may_be_created_again).then_some(None)
     }

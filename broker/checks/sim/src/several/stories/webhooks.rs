@@ -29,8 +29,10 @@ fn a_topic_that_waits_for_its_follower_holds_up_no_other() {
     let url = format!("http://{}:8082/webhooks/", brokers.member(leader).address.ip());
     let post = move |topic: &'static str, delay, reactor: ringlane_reactor::Reactor| {
         let mut browser = Browser::new(&reactor, url.clone());
-        let mut config = ringlane_http::ClientConfig::default();
-        config.request_timeout = SECOND * 60;
+        let config = ringlane_http::ClientConfig {
+            request_timeout: SECOND * 60,
+            ..ringlane_http::ClientConfig::default()
+        };
         browser.http = ringlane_http::Client::new(&reactor, config);
         Box::pin(async move {
             reactor.sleep(delay).await;

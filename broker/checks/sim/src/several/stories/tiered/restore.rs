@@ -14,8 +14,7 @@ fn producer_id(brokers: &mut Brokers) -> i64 {
 }
 
 pub(super) fn restore_call() -> Restore {
-    let mut restore = Restore::default();
-    restore.topic = TOPIC.to_owned();
+    let restore = Restore { topic: TOPIC.to_owned(), ..Restore::default() };
     restore
 }
 

@@ -66,12 +66,13 @@ impl Tuning {
     }
 
     fn of(report: &Report) -> Self {
-        let finding = |(knob, row): (&ringlane_tuning::Knob, &ringlane_tuning::Row)| Finding {
-            setting: knob.name.to_owned(),
-            of: row.of.clone(),
-            is: row.is.clone(),
-            wanted: if row.wanted.is_empty() { knob.wanted } else { &row.wanted }.to_owned(),
-        };
+        let finding =
+            |(knob, row): (&ringlane_tuning::HostSetting, &ringlane_tuning::Row)| Finding {
+                setting: knob.name.to_owned(),
+                of: row.of.clone(),
+                is: row.is.clone(),
+                wanted: if row.wanted.is_empty() { knob.wanted } else { &row.wanted }.to_owned(),
+            };
         let to_mend = report.to_mend().map(|(knob, row)| finding((knob, row))).collect();
         Self { checked: report.knobs.len(), to_mend }
     }

@@ -81,5 +81,5 @@ pub use slack::{
 };
 pub use topic_name::validate as validate_topic_name;
 pub use transition::{Fence, Transition};
-pub use transport::{Answer, CallError, Connection, Lane, Transport};
+pub use transport::{CallError, Connection, Lane, ResponseFuture, Transport};
 pub use unsynced::{UnsyncedTopic, unsynced_topics};

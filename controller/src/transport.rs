@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::image::Endpoint;
 
 /// An answer that is still on its way.
-pub type Answer = Pin<Box<dyn Future<Output = Result<Vec<u8>, CallError>>>>;
+pub type ResponseFuture = Pin<Box<dyn Future<Output = Result<Vec<u8>, CallError>>>>;
 
 /// Which connection a message takes: a long one must not hold up a heartbeat.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -28,7 +28,13 @@ pub enum Lane {
 /// there is the answer.
 pub trait Transport {
     /// Sends `message` to the controller at `endpoint`.
-    fn call(&self, endpoint: &Endpoint, lane: Lane, message: Vec<u8>, timeout: Duration) -> Answer;
+    fn call(
+        &self,
+        endpoint: &Endpoint,
+        lane: Lane,
+        message: Vec<u8>,
+        timeout: Duration,
+    ) -> ResponseFuture;
 
     /// Like [`Transport::call`], to the node with that `node.id`. The message may take a
     /// connection that this node has opened.
@@ -38,7 +44,7 @@ pub trait Transport {
         lane: Lane,
         message: Vec<u8>,
         timeout: Duration,
-    ) -> Answer {
+    ) -> ResponseFuture {
         self.call(endpoint, lane, message, timeout)
     }
 }
@@ -83,7 +89,7 @@ impl fmt::Display for CallError {
 pub(crate) struct NoTransport;
 
 impl Transport for NoTransport {
-    fn call(&self, endpoint: &Endpoint, _: Lane, _: Vec<u8>, _: Duration) -> Answer {
+    fn call(&self, endpoint: &Endpoint, _: Lane, _: Vec<u8>, _: Duration) -> ResponseFuture {
         let why = format!("this controller is standalone, and does not connect to {endpoint}");
         Box::pin(async move { Err(CallError::Unreachable(why)) })
     }

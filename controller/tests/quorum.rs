@@ -364,5 +364,5 @@ fn what_a_majority_answered_survives_crashes_and_cut_networks() {
     let seeds = one.map_or(0..seeds.unwrap_or(8), |seed| seed..seed + 1);
     let count = seeds.end - seeds.start;
     let answered: usize = seeds.map(survive).sum();
-    assert!(answered as u64 > 50 * count, "the stories are about something: {answered}");
+    assert!(answered as u64 > 50 * count, "the scenarios are about something: {answered}");
 }

@@ -130,7 +130,7 @@ fn what_was_answered_survives_crashes_and_power_cuts() {
     for seed in SEEDS {
         kept += crash_and_restart(seed).1.len();
     }
-    assert!(kept > 200, "the stories are about something: {kept}");
+    assert!(kept > 200, "the scenarios are about something: {kept}");
 }
 
 /// Starts the controller and looks at its image.

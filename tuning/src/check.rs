@@ -5,14 +5,14 @@ use std::fmt::Write;
 
 use serde_json::{Value, json};
 
-use crate::knob::{Knob, Remedy, Row, Verdict};
+use crate::knob::{HostSetting, Remedy, Row, Verdict};
 use crate::machine::Machine;
 
 /// A knob and what was read of it.
 #[derive(Clone, Debug)]
 pub struct Checked {
     /// The knob.
-    pub knob: &'static Knob,
+    pub knob: &'static HostSetting,
     /// Its readings; one at least.
     pub rows: Vec<Row>,
 }
@@ -33,8 +33,8 @@ pub struct Report {
 }
 
 /// Reads the knobs that `wanted` wants.
-pub fn check(machine: &Machine, wanted: impl Fn(&Knob) -> bool) -> Report {
-    let read = |knob: &'static Knob| {
+pub fn check(machine: &Machine, wanted: impl Fn(&HostSetting) -> bool) -> Report {
+    let read = |knob: &'static HostSetting| {
         let rows = (knob.read)(machine);
         assert!(!rows.is_empty(), "{} says something of every machine", knob.name);
         Checked { knob, rows }
@@ -55,17 +55,17 @@ impl Report {
     }
 
     /// Every reading with its knob.
-    pub fn rows(&self) -> impl Iterator<Item = (&'static Knob, &Row)> {
+    pub fn rows(&self) -> impl Iterator<Item = (&'static HostSetting, &Row)> {
         self.knobs.iter().flat_map(|checked| checked.rows.iter().map(|row| (checked.knob, row)))
     }
 
     /// Those that are to be mended.
-    pub fn to_mend(&self) -> impl Iterator<Item = (&'static Knob, &Row)> {
+    pub fn to_mend(&self) -> impl Iterator<Item = (&'static HostSetting, &Row)> {
         self.rows().filter(|(_, row)| row.verdict == Verdict::Mend)
     }
 
     /// Those that only a person can mend, with what to do.
-    pub fn left_to_people(&self) -> impl Iterator<Item = (&'static Knob, &Row, &str)> {
+    pub fn left_to_people(&self) -> impl Iterator<Item = (&'static HostSetting, &Row, &str)> {
         self.to_mend().filter_map(|(knob, row)| match &row.remedy {
             Remedy::Person(sentence) => Some((knob, row, sentence.as_str())),
             _ => None,

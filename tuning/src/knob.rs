@@ -7,7 +7,7 @@ use crate::root::Unread;
 /// One setting of the host. Applying and reverting are the same for all (`apply.rs`, `revert.rs`): a knob names the files
 /// and their values.
 #[derive(Debug)]
-pub struct Knob {
+pub struct HostSetting {
     /// Its name, as in `--only`.
     pub name: &'static str,
     /// What it is about.

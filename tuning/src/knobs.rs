@@ -24,10 +24,10 @@ mod systemd_unit;
 mod transparent_huge_pages;
 mod write_cache;
 
-use crate::knob::Knob;
+use crate::knob::HostSetting;
 
 /// Every knob, in the order in which they are shown: what a broker cannot run without, then CPU, network, disk, memory.
-pub const KNOBS: &[Knob] = &[
+pub const KNOBS: &[HostSetting] = &[
     kernel::KNOB,
     io_uring_disabled::KNOB,
     locked_memory::KNOB,

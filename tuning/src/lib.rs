@@ -35,7 +35,7 @@ pub use host::{
     Core, Host, Interrupt, InterruptPlace, Nic, Node, Nvme, Placement, ShardPlace, ShardPlan,
     Topology,
 };
-pub use knob::{Knob, Remedy, Row, Verdict};
+pub use knob::{HostSetting, Remedy, Row, Verdict};
 pub use knobs::KNOBS;
 pub use machine::Machine;
 pub use mounts::missing_mount;

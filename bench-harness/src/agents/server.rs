@@ -65,7 +65,7 @@ struct Agent {
     fault: Arc<()>,
 }
 
-type Refusal = (StatusCode, String);
+type ErrorResponse = (StatusCode, String);
 
 /// Serves until the process is asked to end, and its load has deleted its topics.
 pub(crate) async fn serve(reactor: Reactor, config: AgentConfig) -> io::Result<()> {
@@ -128,7 +128,7 @@ impl Agent {
         }
     }
 
-    async fn route(&self, request: &Request) -> Result<Vec<u8>, Refusal> {
+    async fn route(&self, request: &Request) -> Result<Vec<u8>, ErrorResponse> {
         let given = request.headers().get(header::AUTHORIZATION);
         if !given.is_some_and(|given| self.config.token.matches(given.as_bytes())) {
             let sentence = "the token is wrong: both sides need the same --token-file";
@@ -195,7 +195,7 @@ impl Agent {
     }
 
     /// Also renews the lease.
-    fn find(&self, id: &str) -> Result<Rc<Load>, Refusal> {
+    fn find(&self, id: &str) -> Result<Rc<Load>, ErrorResponse> {
         let found = self.load.borrow().clone().filter(|(part, _)| id.parse() == Ok(part.seed));
         let unknown = || {
             (
@@ -208,7 +208,7 @@ impl Agent {
         Ok(load)
     }
 
-    fn begin(&self, body: &[u8]) -> Result<(), Refusal> {
+    fn begin(&self, body: &[u8]) -> Result<(), ErrorResponse> {
         let invalid = |sentence| (StatusCode::BAD_REQUEST, sentence);
         let spec: LoadSpec = serde_json::from_slice(body).map_err(|it| invalid(it.to_string()))?;
         if self.load.borrow().as_ref().is_some_and(|(part, _)| *part == spec.part) {
@@ -222,7 +222,7 @@ impl Agent {
         Ok(())
     }
 
-    fn check_idle(&self) -> Result<(), Refusal> {
+    fn check_idle(&self) -> Result<(), ErrorResponse> {
         if self.running().is_some() || Arc::strong_count(&self.floor) > 1 {
             let sentence = "the agent is busy with another load: wait until that load ends, and \
                  list each agent only once";
@@ -231,7 +231,7 @@ impl Agent {
         Ok(())
     }
 
-    async fn floor(&self, body: &[u8]) -> Result<Vec<u8>, Refusal> {
+    async fn floor(&self, body: &[u8]) -> Result<Vec<u8>, ErrorResponse> {
         let spec = serde_json::from_slice(body).ok().filter(FloorSpec::is_in_range);
         let spec = spec.ok_or((
             StatusCode::BAD_REQUEST,
@@ -256,14 +256,14 @@ impl Agent {
     }
 
     /// Drops the history of a run from the page cache.
-    async fn evict(&self, body: &[u8]) -> Result<Vec<u8>, Refusal> {
+    async fn evict(&self, body: &[u8]) -> Result<Vec<u8>, ErrorResponse> {
         let (pid, run) = (self.broker()?.pid().map_err(conflict)?, required(body)?);
         let evict = move || drop_from_page_cache(&[pid], &history_topic(run));
         let outcome = self.reactor.blocking(evict).await.unwrap_or_else(|it| Err(it.to_string()));
         outcome.map(|()| json(&())).map_err(conflict)
     }
 
-    async fn fault(&self, body: &[u8]) -> Result<Vec<u8>, Refusal> {
+    async fn fault(&self, body: &[u8]) -> Result<Vec<u8>, ErrorResponse> {
         if !self.config.allows_faults {
             let sentence =
                 "the agent may not pause or kill its broker: start it with --allow-faults";
@@ -279,18 +279,18 @@ impl Agent {
         outcome.map(|()| json(&())).map_err(conflict)
     }
 
-    fn broker(&self) -> Result<&WatchedBroker, Refusal> {
+    fn broker(&self) -> Result<&WatchedBroker, ErrorResponse> {
         let unset =
             || conflict("the agent does not monitor a broker: start it with --broker-port PORT");
         self.broker.as_ref().ok_or_else(unset)
     }
 
-    async fn sample(&self, whole: bool) -> Result<Vec<u8>, Refusal> {
+    async fn sample(&self, whole: bool) -> Result<Vec<u8>, ErrorResponse> {
         let sample = self.broker()?.sample(&self.reactor, whole).await;
         sample.map(|sample| json(&sample)).map_err(conflict)
     }
 
-    fn own_addresses(&self, body: &[u8]) -> Result<Vec<u8>, Refusal> {
+    fn own_addresses(&self, body: &[u8]) -> Result<Vec<u8>, ErrorResponse> {
         let all = serde_json::from_slice::<Vec<String>>(body).ok();
         let all = all.filter(|all| all.len() <= PARTS_MAX as usize);
         let mut all = all.ok_or((
@@ -308,11 +308,11 @@ fn optional<T: serde::de::DeserializeOwned>(body: &[u8]) -> Option<T> {
     serde_json::from_slice(body).ok()
 }
 
-fn required<T: serde::de::DeserializeOwned>(body: &[u8]) -> Result<T, Refusal> {
+fn required<T: serde::de::DeserializeOwned>(body: &[u8]) -> Result<T, ErrorResponse> {
     optional(body).ok_or((StatusCode::BAD_REQUEST, "the request's body is malformed".into()))
 }
 
-fn conflict(why: impl ToString) -> Refusal {
+fn conflict(why: impl ToString) -> ErrorResponse {
     (StatusCode::CONFLICT, why.to_string())
 }
 

@@ -8,14 +8,14 @@ use crate::terminal::thousands;
 
 /// What the paper says of one quantity.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Told {
+pub enum Published {
     /// A figure, an average.
     Figure(f64),
     /// A proportion.
     Words(&'static str),
 }
 
-impl Told {
+impl Published {
     /// The figure, if it is one.
     pub fn figure(self) -> Option<f64> {
         match self {
@@ -25,7 +25,7 @@ impl Told {
     }
 }
 
-impl fmt::Display for Told {
+impl fmt::Display for Published {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Figure(figure) => f.pad(&thousands(*figure)),
@@ -42,43 +42,43 @@ pub struct PaperRow {
     /// Messages in a batch.
     pub batch: u64,
     /// Messages a second, sent.
-    pub produce: Told,
+    pub produce: Published,
     /// Messages a second, consumed.
-    pub consume: Told,
+    pub consume: Published,
     /// Bytes of storage beyond the message.
-    pub overhead: Told,
+    pub overhead: Published,
 }
 
-const LESS_CONSUMED: Told = Told::Words("under a quarter of Kafka's");
+const LESS_CONSUMED: Published = Published::Words("under a quarter of Kafka's");
 
 /// The paper's results.
 pub const PAPER: [PaperRow; 4] = [
     PaperRow {
         broker: "Kafka of 2011",
         batch: 1,
-        produce: Told::Figure(50_000.0),
-        consume: Told::Figure(22_000.0),
-        overhead: Told::Figure(9.0),
+        produce: Published::Figure(50_000.0),
+        consume: Published::Figure(22_000.0),
+        overhead: Published::Figure(9.0),
     },
     PaperRow {
         broker: "Kafka of 2011",
         batch: 50,
-        produce: Told::Figure(400_000.0),
-        consume: Told::Figure(22_000.0),
-        overhead: Told::Figure(9.0),
+        produce: Published::Figure(400_000.0),
+        consume: Published::Figure(22_000.0),
+        overhead: Published::Figure(9.0),
     },
     PaperRow {
         broker: "ActiveMQ 5.4",
         batch: 1,
-        produce: Told::Words("orders of magnitude less"),
+        produce: Published::Words("orders of magnitude less"),
         consume: LESS_CONSUMED,
-        overhead: Told::Figure(144.0),
+        overhead: Published::Figure(144.0),
     },
     PaperRow {
         broker: "RabbitMQ 2.4",
         batch: 1,
-        produce: Told::Words("at most half of Kafka's"),
+        produce: Published::Words("at most half of Kafka's"),
         consume: LESS_CONSUMED,
-        overhead: Told::Words("not told"),
+        overhead: Published::Words("not told"),
     },
 ];

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use ringlane_batch::{BatchBuilder, BatchFields, Codec, TimestampMs};
 use ringlane_client::{
-    Admin, Answer, Client, ClientConfig, Connection, Consumer, ConsumerConfig, Error, NewTopic,
-    Pending, Position,
+    Admin, Client, ClientConfig, Connection, Consumer, ConsumerConfig, Error, NewTopic, Pending,
+    Position, ResponseFrame,
 };
 use ringlane_reactor::{Reactor, ShardConfig, run_shards};
 use ringlane_wire::messages::ProduceRequest;
@@ -134,7 +134,7 @@ async fn leader(client: &Client, load: &Load) -> Result<Connection, Error> {
 
 async fn acknowledged(pending: Option<Pending>, load: &Load) -> Result<(), Error> {
     let Some(pending) = pending else { return Ok(()) };
-    let answer: Answer = pending.await?;
+    let answer: ResponseFrame = pending.await?;
     let response = answer.decode::<ProduceRequest<'_>>()?;
     for topic in &response.responses {
         for partition in &topic.partition_responses {

@@ -90,7 +90,7 @@ pub(super) async fn ask<C: StateMachine>(
     key: &str,
     act: impl FnOnce(&mut C, RequestToken, Now) -> C::Effects + Send + 'static,
     kept: impl Sized + 'static,
-) -> Result<C::Answer, ErrorCode> {
+) -> Result<C::Response, ErrorCode> {
     let job = move |_: &Rc<Shard>, coordinator: Rc<Coordinator<C>>| {
         let asked = coordinator.ask(act);
         async move { asked?.await.ok_or(ErrorCode::NOT_COORDINATOR) }

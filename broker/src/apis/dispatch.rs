@@ -12,8 +12,9 @@ use ringlane_wire::header::decode_request_header;
 
 use super::throttle::Throttle;
 use super::{
-    Answer, Api, Client, Handled, LocalFuture, Request, Started, access, admin, discovery, groups,
-    large_responses, listeners, manage, records, security, share, telemetry, traffic, transactions,
+    Api, Client, Handled, LocalFuture, Request, ResponseAction, Started, access, admin, discovery,
+    groups, large_responses, listeners, manage, records, security, share, telemetry, traffic,
+    transactions,
 };
 use crate::shard::Shard;
 use crate::shard::memory::MemoryReservation;
@@ -224,7 +225,7 @@ fn unsupported_version(request: &Request) -> Result<Started, String> {
         let answer = discovery::api_versions::unsupported(request.correlation_id);
         return answer
             .map(|parts| parts.into_iter().map(Part::from).collect())
-            .map(|parts| Started::Done(Answer::Send(parts)))
+            .map(|parts| Started::Done(ResponseAction::Send(parts)))
             .map_err(|error| error.to_string());
     }
     Err(format!("version {} of {} is not supported", request.version, request.key.name()))

@@ -1,6 +1,6 @@
 //! Kafka's error code for what the layers below refuse.
 
-pub(super) use ringlane_admin::errors::{Fate, of_command, with_message};
+pub(super) use ringlane_admin::errors::{EntryResult, of_command, with_message};
 use ringlane_storage::{AppendError, ReadError};
 use ringlane_wire::ErrorCode;
 

@@ -4,16 +4,16 @@ use ringlane_controller::{ClusterImage, Partition};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::metadata::MetadataResponseTopic;
 
-use super::{Refusal, Request};
+use super::{ProtocolError, Request};
 use crate::shard::Shard;
 
 /// Lets an isolated broker respond to one Metadata or FindCoordinator request per connection.
 /// Clients keep asking the broker that they are connected to, so only a closed connection makes
 /// them try another. The one response serves clients that can reach no other broker.
-pub(super) fn limit_lookups(request: &Request) -> Result<(), Refusal> {
+pub(super) fn limit_lookups(request: &Request) -> Result<(), ProtocolError> {
     let is_isolated = request.shard.cluster.isolation.is_isolated();
     if request.peer.has_stale_metadata.replace(is_isolated) && is_isolated {
-        return Err(Refusal("this broker is cut off from the cluster".to_owned()));
+        return Err(ProtocolError("this broker is cut off from the cluster".to_owned()));
     }
     Ok(())
 }

@@ -16,7 +16,7 @@ use ringlane_wire::ApiKey;
 use ringlane_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 use ringlane_wire::messages::offset_fetch::OffsetFetchRequest;
 
-use super::{Answer, Handled, LocalFuture, Request, Stage, Started};
+use super::{Handled, LocalFuture, Request, ResponseAction, Stage, Started};
 
 /// For each API and shard, so that a crowd delays only its own kind of request.
 const AT_ONCE: u32 = 4;
@@ -99,7 +99,7 @@ pub(super) fn start(
     let work = async move {
         let Some(turn) = wait_for_turn(&request).await else {
             let reason = "the client left while its request waited for others";
-            return (Answer::Close(reason.into()), None);
+            return (ResponseAction::Close(reason.into()), None);
         };
         let bytes = match request.key {
             ApiKey::Metadata => PARTITION_BYTES * request.shard.image.borrow().partition_count(),
@@ -119,7 +119,7 @@ pub(super) fn start(
         let mut answer = pin!(async {
             match handle(request).await {
                 Ok(started) => started.finish().await,
-                Err(refusal) => Answer::Close(refusal.0),
+                Err(refusal) => ResponseAction::Close(refusal.0),
             }
         });
         let answer = poll_fn(|cx| {
@@ -128,7 +128,7 @@ pub(super) fn start(
         })
         .await;
         memory.set(match &answer {
-            Answer::Send(parts) => parts.iter().map(Part::len).sum(),
+            ResponseAction::Send(parts) => parts.iter().map(Part::len).sum(),
             _ => 0,
         });
         (answer, Some(memory))

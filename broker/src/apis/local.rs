@@ -7,7 +7,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use ringlane_reactor::Part;
 
-use super::{Answer, Client, LocalFuture, Peer, start};
+use super::{Client, LocalFuture, Peer, ResponseAction, start};
 use crate::shard::Shard;
 
 /// Takes and returns a frame without its length. `None` where a connection would be closed.
@@ -21,7 +21,7 @@ pub(crate) fn call_locally(shard: Rc<Shard>, frame: Bytes) -> LocalFuture<Option
         let held = Rc::new(account.take(frame.len()));
         let client = Client { peer: &Rc::new(peer), listener: &listener };
         let started = start(&shard, &client, &held, frame).await.ok()?;
-        let Answer::Send(parts) = started.finish().await else { return None };
+        let ResponseAction::Send(parts) = started.finish().await else { return None };
         let mut response = Vec::new();
         for part in parts {
             let Part::Bytes(bytes) = part else { return None };

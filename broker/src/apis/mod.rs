@@ -66,7 +66,7 @@ pub struct Api {
 
 /// What a connection does with a request's outcome.
 #[derive(Debug)]
-pub(crate) enum Answer {
+pub(crate) enum ResponseAction {
     /// Sends it.
     Send(Vec<Part>),
     /// Sends it, and reads its spans as the socket takes them.
@@ -95,12 +95,12 @@ impl From<Bytes> for Section {
 /// A request that has begun.
 pub(crate) enum Started {
     /// It is answered.
-    Done(Answer),
+    Done(ResponseAction),
     /// A produce that waits for its commits.
     Producing(Produce),
     /// The rest runs when the connection's earlier requests have their results.
     /// `connection/order.rs` says which later ones may begin meanwhile.
-    Waiting(LocalFuture<Answer>),
+    Waiting(LocalFuture<ResponseAction>),
 }
 
 impl Started {
@@ -115,7 +115,7 @@ impl Started {
     }
 
     /// Returns the answer once [`Self::poll`] is ready. The responses to produces share `buffer`.
-    pub(crate) fn take(self, buffer: &mut BytesMut) -> Answer {
+    pub(crate) fn take(self, buffer: &mut BytesMut) -> ResponseAction {
         match self {
             Self::Done(answer) => answer,
             Self::Producing(produce) => produce.respond(buffer),
@@ -123,8 +123,8 @@ impl Started {
         }
     }
 
-    /// Waits for the answer, which is never [`Answer::Buffered`].
-    async fn finish(self) -> Answer {
+    /// Waits for the answer, which is never [`ResponseAction::Buffered`].
+    async fn finish(self) -> ResponseAction {
         match self {
             Self::Done(answer) => answer,
             Self::Producing(produce) => produce.finish(None).await,
@@ -134,19 +134,19 @@ impl Started {
 }
 
 /// What a handler gives: the request has begun, or the connection closes because its bytes mean nothing.
-pub(crate) type Handled = Result<Started, Refusal>;
+pub(crate) type Handled = Result<Started, ProtocolError>;
 
 /// Why a connection closes: what the client sent is not the protocol.
 #[derive(Debug)]
-pub(crate) struct Refusal(String);
+pub(crate) struct ProtocolError(String);
 
-impl From<DecodeError> for Refusal {
+impl From<DecodeError> for ProtocolError {
     fn from(error: DecodeError) -> Self {
         Self(format!("cannot decode the request: {error}"))
     }
 }
 
-impl From<EncodeError> for Refusal {
+impl From<EncodeError> for ProtocolError {
     fn from(error: EncodeError) -> Self {
         Self(format!("cannot encode the response in the requested API version: {error}"))
     }
@@ -185,7 +185,7 @@ pub(crate) struct Request {
 impl Request {
     /// The request's message, borrowed from its frame. What follows it is passed over, as Kafka does: librdkafka 2.16 asks for
     /// the metadata of all topics with three bytes too many (confluentinc/librdkafka#5049).
-    fn decode<'a, M: Decode<'a>>(&'a self) -> Result<M, Refusal> {
+    fn decode<'a, M: Decode<'a>>(&'a self) -> Result<M, ProtocolError> {
         Ok(M::decode(&mut Reader::new(self.body()), self.version)?)
     }
 
@@ -211,28 +211,28 @@ impl Request {
     }
 
     /// The frame of the answer.
-    fn encode(&self, response: &impl Message) -> Result<Answer, Refusal> {
+    fn encode(&self, response: &impl Message) -> Result<ResponseAction, ProtocolError> {
         let (version, id) = (self.version, self.correlation_id);
         let pause_ms = self.throttle_time_ms();
         let elsewhere = |len| panic!("nobody said where {len} bytes of records are");
         let (parts, errors) =
             frame::encode_throttled_response(version, id, pause_ms, response, elsewhere)?;
         self.count_response(&errors, pause_ms);
-        Ok(Answer::Send(parts))
+        Ok(ResponseAction::Send(parts))
     }
 
     /// Counts a response that a streaming writer has `encoded`, and returns its answer.
     fn sent(
         &self,
-        encoded: Result<(Answer, Vec<ErrorCode>), EncodeError>,
+        encoded: Result<(ResponseAction, Vec<ErrorCode>), EncodeError>,
         pause_ms: i32,
-    ) -> Answer {
+    ) -> ResponseAction {
         match encoded {
             Ok((answer, errors)) => {
                 self.count_response(&errors, pause_ms);
                 answer
             }
-            Err(error) => Answer::Close(Refusal::from(error).0),
+            Err(error) => ResponseAction::Close(ProtocolError::from(error).0),
         }
     }
 
@@ -260,7 +260,7 @@ impl Request {
     }
 
     /// The same, for the end of a waiting future.
-    fn answer_later(&self, response: &impl Message) -> Answer {
-        self.encode(response).unwrap_or_else(|refusal| Answer::Close(refusal.0))
+    fn answer_later(&self, response: &impl Message) -> ResponseAction {
+        self.encode(response).unwrap_or_else(|refusal| ResponseAction::Close(refusal.0))
     }
 }

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use ringlane_storage::SpanReader;
 use ringlane_wire::{Message, Records, frame};
 
-use super::{Answer, Request, Section};
+use super::{Request, ResponseAction, Section};
 use crate::partition::Batches;
 
 /// The spans of a response that is being encoded, in their order.
@@ -62,7 +62,11 @@ pub(super) fn bytes_min(request: &Request) -> Option<usize> {
 }
 
 /// Like [`Request::answer_later`], for a `response` that has places for `spans`.
-pub(super) fn answer(request: &Request, response: &impl Message, mut spans: Spans) -> Answer {
+pub(super) fn answer(
+    request: &Request,
+    response: &impl Message,
+    mut spans: Spans,
+) -> ResponseAction {
     if spans.is_empty() {
         return request.answer_later(response);
     }
@@ -70,5 +74,8 @@ pub(super) fn answer(request: &Request, response: &impl Message, mut spans: Span
     let pause_ms = request.throttle_time_ms();
     let encoded =
         frame::encode_throttled_response(version, id, pause_ms, response, |len| spans.next(len));
-    request.sent(encoded.map(|(sections, errors)| (Answer::Stream(sections), errors)), pause_ms)
+    request.sent(
+        encoded.map(|(sections, errors)| (ResponseAction::Stream(sections), errors)),
+        pause_ms,
+    )
 }

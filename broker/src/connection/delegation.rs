@@ -20,7 +20,7 @@ use ringlane_wire::messages::{ManageRequest, ManageResponse};
 use ringlane_wire::{ApiKey, Decode, ErrorCode};
 
 use super::{Connection, first_inbound, serve_everywhere};
-use crate::apis::{Answer, Peer, Started};
+use crate::apis::{Peer, ResponseAction, Started};
 use crate::peers::authorize_node;
 use crate::security::Session;
 use crate::shard::{ConnectionPermit, NODE_CLIENT_ID, Shard};
@@ -128,7 +128,7 @@ pub(super) async fn accept(
         body: &[],
     };
     let parts = encode_response(0, correlation_id, &response).map_err(io::Error::other)?;
-    let started = Started::Done(Answer::Send(parts.into_iter().map(Part::from).collect()));
+    let started = Started::Done(ResponseAction::Send(parts.into_iter().map(Part::from).collect()));
     let measured = shard.metrics.begin(&[], shard.reactor.now());
     connection.push(started, measured, None, Rc::new(connection.account.take(0)));
     Ok(())

@@ -19,7 +19,7 @@ use tracing::{debug, info};
 
 use super::{logins, node_addresses};
 use crate::peers::is_preamble;
-use crate::quota::connection_limits::{ConnectionId, Limits, Refusal, Subject};
+use crate::quota::connection_limits::{ConnectionId, LimitReached, Limits, Subject};
 use crate::quota::connections;
 use crate::shard::{NODE_CLIENT_ID, Shard, home_of};
 
@@ -87,7 +87,7 @@ impl Ticket {
         stream: &Stream,
         listener: &Rc<str>,
         is_from_reserve: bool,
-    ) -> Result<Self, Refusal> {
+    ) -> Result<Self, LimitReached> {
         let mut ticket = Self::new(shard, stream.peer().ip(), Some(listener.clone()));
         ticket.needs_node = is_from_reserve && !shard.config.is_reserved_for_nodes(listener);
         let limits = shard.clients.connections.limits(shard);
@@ -108,14 +108,17 @@ impl Ticket {
         address: IpAddr,
         listener: &Rc<str>,
         route: Route,
-    ) -> Result<Self, Refusal> {
+    ) -> Result<Self, LimitReached> {
         let mut ticket = Self::new(shard, address, Some(listener.clone()));
         ticket.route = route;
         ticket.admit_client().await.map(|()| ticket)
     }
 
     /// Admits a connection to an HTTP service, within the limits of its address.
-    pub(crate) async fn admit_http(shard: &Rc<Shard>, address: IpAddr) -> Result<Self, Refusal> {
+    pub(crate) async fn admit_http(
+        shard: &Rc<Shard>,
+        address: IpAddr,
+    ) -> Result<Self, LimitReached> {
         let ticket = Self::new(shard, address, None);
         ticket.admit_client().await.map(|()| ticket)
     }
@@ -129,7 +132,7 @@ impl Ticket {
     }
 
     /// Judges a deferred connection by its first frame, or by the lack of one.
-    pub(super) async fn identify(&self, frame: Option<&[u8]>) -> Result<(), Refusal> {
+    pub(super) async fn identify(&self, frame: Option<&[u8]>) -> Result<(), LimitReached> {
         if self.is_proxied() || !frame.is_some_and(is_internal) {
             return if self.is_deferred() { self.admit_client().await } else { Ok(()) };
         }
@@ -170,11 +173,11 @@ impl Ticket {
         shard.router.call(shard, COUNTING_SHARD, find).await
     }
 
-    async fn admit_client(&self) -> Result<(), Refusal> {
+    async fn admit_client(&self) -> Result<(), LimitReached> {
         let (shard, id) = (&self.shard, self.id());
         self.state.set(State::Free);
         if self.needs_node {
-            return Err(Refusal::Descriptors);
+            return Err(LimitReached::Descriptors);
         }
         let is_for_nodes = |name: &str| shard.config.is_reserved_for_nodes(name);
         let has_rate = connections::limit(&shard.image.current(), self.address).is_some();
@@ -206,7 +209,7 @@ impl Ticket {
             ready(counts.admit(id, subject, &limits, address_max))
         };
         let admitted = shard.router.call(shard, COUNTING_SHARD, count).await;
-        if matches!(admitted, Err(Refusal::Broker(_) | Refusal::Listener(..))) {
+        if matches!(admitted, Err(LimitReached::Broker(_) | LimitReached::Listener(..))) {
             logins::evict_slow_everywhere(shard).await;
         }
         admitted
@@ -280,7 +283,7 @@ async fn wait_for_turn(
     shard: &Rc<Shard>,
     subject: Subject,
     limits: Arc<Limits>,
-) -> Result<(), Refusal> {
+) -> Result<(), LimitReached> {
     let reserve = move |shard: &Rc<Shard>| {
         let shard = shard.clone();
         async move {
@@ -299,7 +302,10 @@ async fn wait_for_turn(
 
 /// Counts a connection or an HTTP login against `connection_creation_rate`. A refusal is delayed,
 /// so that the client does not try again at once.
-pub(crate) async fn check_address_rate(shard: &Rc<Shard>, address: IpAddr) -> Result<(), Refusal> {
+pub(crate) async fn check_address_rate(
+    shard: &Rc<Shard>,
+    address: IpAddr,
+) -> Result<(), LimitReached> {
     let address = address.to_canonical();
     let Some(limit) = connections::limit(&shard.image.current(), address) else { return Ok(()) };
     let count = move |shard: &Rc<Shard>| {
@@ -310,14 +316,14 @@ pub(crate) async fn check_address_rate(shard: &Rc<Shard>, address: IpAddr) -> Re
     let Err(delay) = shard.router.call(shard, home, count).await else { return Ok(()) };
     shard.metrics.connections_throttled.increment();
     shard.reactor.sleep(delay).await;
-    Err(Refusal::AddressRate(limit as i32))
+    Err(LimitReached::AddressRate(limit as i32))
 }
 
 /// Counts and logs a connection that is closed for `refusal`.
-pub(crate) fn report(shard: &Shard, peer: SocketAddr, refusal: &Refusal) {
+pub(crate) fn report(shard: &Shard, peer: SocketAddr, refusal: &LimitReached) {
     match refusal {
-        Refusal::AddressRate(_) => return debug!(%peer, "connection closed: {refusal}"),
-        Refusal::Descriptors => shard.clients.connections.log_refusal(shard.reactor.now()),
+        LimitReached::AddressRate(_) => return debug!(%peer, "connection closed: {refusal}"),
+        LimitReached::Descriptors => shard.clients.connections.log_refusal(shard.reactor.now()),
         _ => info!(%peer, "connection closed: {refusal}"),
     }
     shard.metrics.connections_refused.increment();

@@ -36,9 +36,9 @@ use ringlane_transport::Stream;
 use ringlane_wire::frame::FrameAssembler;
 use tracing::{debug, info};
 
-use crate::apis::{self, Answer, Peer, Started};
+use crate::apis::{self, Peer, ResponseAction, Started};
 use crate::peers::{Link, is_preamble};
-use crate::quota::connection_limits::Refusal;
+use crate::quota::connection_limits::LimitReached;
 use crate::shard::Shard;
 use crate::shard::memory::{Account, Closure, FirstResponse, MemoryReservation};
 use crate::shard::metrics::Measured;
@@ -532,7 +532,7 @@ async fn await_identity<T>(
     connection: &Connection,
     read: impl Future<Output = T>,
     deadline: Instant,
-) -> Result<T, Refusal> {
+) -> Result<T, LimitReached> {
     let mut read = pin!(read);
     if let Some(ticket) = connection.ticket.as_ref().filter(|ticket| ticket.is_deferred()) {
         let silence = Box::pin(connection.shard.reactor.sleep_until(deadline));
@@ -560,14 +560,14 @@ async fn authenticate(connection: &Connection, sasl: &mut Authentication, frame:
     wait_for_room(connection).await;
     let has_response = !response.is_empty();
     if has_response {
-        queue(Answer::Send(response.into_iter().map(Part::from).collect()), frame);
+        queue(ResponseAction::Send(response.into_iter().map(Part::from).collect()), frame);
     }
     if let Some(reason) = failure {
         if has_response {
             // kafka-python discards a response that it reads together with the end of the stream.
             let _ = shard.reactor.timeout(FAILED_LOGIN_LINGER, connection.stream.read()).await;
         }
-        queue(Answer::Close(reason), &[]);
+        queue(ResponseAction::Close(reason), &[]);
         // The writer ends the connection once it has sent the response.
         return pending().await;
     }

@@ -12,7 +12,7 @@ use ringlane_reactor::Part;
 
 use super::order::Kind;
 use super::{Connection, Pending};
-use crate::apis::{Answer, Section};
+use crate::apis::{ResponseAction, Section};
 use crate::shard::memory::FirstResponse;
 use crate::shard::metrics::ProduceStage;
 
@@ -122,7 +122,7 @@ fn take(connection: &Connection, pending: Pending, output: &mut Output) {
     }
     if pending.kind == Kind::Produce {
         connection.account.progressed(now);
-        if matches!(answer, Answer::Send(_) | Answer::Buffered) {
+        if matches!(answer, ResponseAction::Send(_) | ResponseAction::Buffered) {
             connection.produced_at.set(connection.produced_at.get().or(Some(now)));
         }
     }
@@ -131,15 +131,18 @@ fn take(connection: &Connection, pending: Pending, output: &mut Output) {
     }
     let first_response = &connection.account.first_response;
     if first_response.get() == FirstResponse::Owed && !pending.measured.is_handshake() {
-        let has_response = matches!(answer, Answer::Send(_) | Answer::Stream(_) | Answer::Buffered);
+        let has_response = matches!(
+            answer,
+            ResponseAction::Send(_) | ResponseAction::Stream(_) | ResponseAction::Buffered
+        );
         first_response.set(if has_response { FirstResponse::Sending } else { FirstResponse::Sent });
     }
     connection.popped.notify_all();
     match answer {
-        Answer::Send(answer) => output.push(answer),
-        Answer::Stream(sections) => output.sections = sections,
-        Answer::Buffered | Answer::Nothing => {}
-        Answer::Close(reason) => _ = connection.refused.borrow_mut().get_or_insert(reason),
+        ResponseAction::Send(answer) => output.push(answer),
+        ResponseAction::Stream(sections) => output.sections = sections,
+        ResponseAction::Buffered | ResponseAction::Nothing => {}
+        ResponseAction::Close(reason) => _ = connection.refused.borrow_mut().get_or_insert(reason),
     }
 }
 

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use ringlane_batch::{BatchView, EndMarker, LeaderEpoch, Offset};
 use ringlane_config::BrokerConfig;
 use ringlane_coordinator::group::{
-    Answer, AppendError, AppendId, Effects, GroupConfig, Groups, Metadata, Now, Producer, Replay,
-    RequestToken,
+    AppendError, AppendId, Effects, GroupConfig, Groups, Metadata, Now, Producer, Replay,
+    RequestToken, Response,
 };
 use ringlane_reactor::{ClockSteps, Instant};
 use tracing::warn;
@@ -69,7 +69,7 @@ impl StateMachine for Groups {
     type Replay = Replay;
     type Effects = Effects;
     type AppendId = AppendId;
-    type Answer = Answer;
+    type Response = Response;
     type External = Infallible;
 
     fn replay(replay: &mut Replay, batch: &BatchView<'_>) -> Result<(), String> {
@@ -126,11 +126,11 @@ impl StateMachine for Groups {
         self.hold_back(steps);
     }
 
-    fn resign(self, now: Now) -> Vec<Answer> {
+    fn resign(self, now: Now) -> Vec<Response> {
         self.unload(now)
     }
 
-    fn token(answer: &Answer) -> RequestToken {
+    fn token(answer: &Response) -> RequestToken {
         answer.token()
     }
 

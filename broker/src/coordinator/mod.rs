@@ -56,7 +56,7 @@ pub(crate) trait StateMachine: Sized + 'static {
     type Replay: Default;
     type Effects;
     type AppendId: Copy + 'static;
-    type Answer: Send + 'static;
+    type Response: Send + 'static;
     /// An effect that another part of the broker carries out.
     type External: 'static;
 
@@ -84,9 +84,9 @@ pub(crate) trait StateMachine: Sized + 'static {
     /// which of its steps do not count.
     fn set_clock(&mut self, _is_trusted: bool, _steps: ClockSteps) {}
     /// Answers all that wait, at the end in office.
-    fn resign(self, now: Now) -> Vec<Self::Answer>;
+    fn resign(self, now: Now) -> Vec<Self::Response>;
     /// Returns the request that `answer` is for.
-    fn token(answer: &Self::Answer) -> RequestToken;
+    fn token(answer: &Self::Response) -> RequestToken;
     /// Returns what has to happen.
     fn work(effects: Self::Effects) -> Work<Self>;
     /// Returns the computations that the last call has started.
@@ -101,7 +101,7 @@ type JobResult<C> = Box<dyn FnOnce(&mut C, Now) -> <C as StateMachine>::Effects 
 
 /// What a core wants done.
 pub(crate) struct Work<C: StateMachine> {
-    answers: Vec<C::Answer>,
+    answers: Vec<C::Response>,
     appends: Vec<Append<C>>,
     external: Vec<C::External>,
 }
@@ -227,7 +227,7 @@ pub(crate) struct Coordinator<C: StateMachine> {
     core: RefCell<Option<C>>,
     /// What is answered while there is no core.
     absent: Cell<ErrorCode>,
-    waiting: RefCell<SortedMap<RequestToken, OneshotSender<C::Answer>>>,
+    waiting: RefCell<SortedMap<RequestToken, OneshotSender<C::Response>>>,
     next_token: Cell<u64>,
     appends: RefCell<VecDeque<Append<C>>>,
     external: Rc<EffectQueue<C>>,
@@ -330,7 +330,7 @@ impl<C: StateMachine> Coordinator<C> {
     pub(crate) fn ask(
         &self,
         act: impl FnOnce(&mut C, RequestToken, Now) -> C::Effects,
-    ) -> Result<OneshotReceiver<C::Answer>, ErrorCode> {
+    ) -> Result<OneshotReceiver<C::Response>, ErrorCode> {
         if self.stalled.get() > 0 {
             return Err(ErrorCode::COORDINATOR_NOT_AVAILABLE);
         }
@@ -360,7 +360,7 @@ impl<C: StateMachine> Coordinator<C> {
         }
     }
 
-    fn answer(&self, answers: Vec<C::Answer>) {
+    fn answer(&self, answers: Vec<C::Response>) {
         for answer in answers {
             let waiter = self.waiting.borrow_mut().remove(&C::token(&answer));
             // Requests that waited when an append stalled were failed then.

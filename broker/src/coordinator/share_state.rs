@@ -20,7 +20,7 @@ impl StateMachine for ShareStates {
     type Replay = Self;
     type Effects = Effects;
     type AppendId = u64;
-    type Answer = (u64, Response);
+    type Response = (u64, Response);
     type External = Infallible;
 
     fn replay(states: &mut Self, batch: &BatchView<'_>) -> Result<(), String> {
@@ -58,11 +58,11 @@ impl StateMachine for ShareStates {
     }
 
     /// A request without a response fails with NOT_COORDINATOR.
-    fn resign(self, _: Now) -> Vec<Self::Answer> {
+    fn resign(self, _: Now) -> Vec<Self::Response> {
         Vec::new()
     }
 
-    fn token(answer: &Self::Answer) -> RequestToken {
+    fn token(answer: &Self::Response) -> RequestToken {
         RequestToken(answer.0)
     }
 

@@ -4,8 +4,8 @@ use ringlane_batch::{BatchView, LeaderEpoch, Offset};
 use ringlane_config::BrokerConfig;
 use ringlane_controller::ClusterImage;
 use ringlane_coordinator::transaction::{
-    Answer, AppendError, AppendId, Effects, Markers, Now, ProducerIdRequest, Replay, RequestToken,
-    TransactionConfig, TransactionVersion, Transactions,
+    AppendError, AppendId, Effects, Markers, Now, ProducerIdRequest, Replay, RequestToken,
+    Response, TransactionConfig, TransactionVersion, Transactions,
 };
 use ringlane_reactor::{ClockSteps, Instant};
 use tracing::warn;
@@ -62,7 +62,7 @@ impl StateMachine for Transactions {
     type Replay = Replay;
     type Effects = Effects;
     type AppendId = AppendId;
-    type Answer = Answer;
+    type Response = Response;
     type External = TransactionEffect;
 
     fn replay(replay: &mut Replay, batch: &BatchView<'_>) -> Result<(), String> {
@@ -112,11 +112,11 @@ impl StateMachine for Transactions {
         self.hold_back(steps);
     }
 
-    fn resign(self, _now: Now) -> Vec<Answer> {
+    fn resign(self, _now: Now) -> Vec<Response> {
         self.unload()
     }
 
-    fn token(answer: &Answer) -> RequestToken {
+    fn token(answer: &Response) -> RequestToken {
         answer.token()
     }
 

@@ -11,7 +11,7 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use bytes::{Buf, BufMut};
-use ringlane_controller::{Answer, CallError, Endpoint, Lane, Transport};
+use ringlane_controller::{CallError, Endpoint, Lane, ResponseFuture, Transport};
 use ringlane_reactor::{Backoff, Instant, OneshotReceiver, Queue, Reactor, Task, oneshot};
 use ringlane_sorted::SortedMap;
 use tracing::debug;
@@ -62,7 +62,13 @@ impl NodeLinks {
 }
 
 impl Transport for NodeLinks {
-    fn call(&self, endpoint: &Endpoint, lane: Lane, message: Vec<u8>, timeout: Duration) -> Answer {
+    fn call(
+        &self,
+        endpoint: &Endpoint,
+        lane: Lane,
+        message: Vec<u8>,
+        timeout: Duration,
+    ) -> ResponseFuture {
         let Some(shard) = self.shard.upgrade() else { return closed() };
         if let Some((offers, _)) = &self.offers
             && !is_question_to_observer(&shard, endpoint, lane)
@@ -78,7 +84,7 @@ impl Transport for NodeLinks {
         lane: Lane,
         message: Vec<u8>,
         timeout: Duration,
-    ) -> Answer {
+    ) -> ResponseFuture {
         let Some(shard) = self.shard.upgrade() else { return closed() };
         let Some(route) = find_route(&shard, node, endpoint, lane) else {
             return self.call(endpoint, lane, message, timeout);
@@ -108,7 +114,7 @@ impl Transport for NodeLinks {
     }
 }
 
-fn closed() -> Answer {
+fn closed() -> ResponseFuture {
     Box::pin(std::future::ready(Err(CallError::Unreachable("the connection has closed".into()))))
 }
 
@@ -278,7 +284,7 @@ async fn route_until(
 struct Accepted(Reactor, Rc<Channel>);
 
 impl Transport for Accepted {
-    fn call(&self, _: &Endpoint, _: Lane, message: Vec<u8>, timeout: Duration) -> Answer {
+    fn call(&self, _: &Endpoint, _: Lane, message: Vec<u8>, timeout: Duration) -> ResponseFuture {
         self.1.clone().call(self.0.clone(), message, timeout)
     }
 }

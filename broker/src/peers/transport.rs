@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Buf;
-use ringlane_controller::{Answer, CallError, Connection, Endpoint, Lane, Transport};
+use ringlane_controller::{CallError, Connection, Endpoint, Lane, ResponseFuture, Transport};
 use ringlane_reactor::{Either, OneshotSender, Queue, Reactor, oneshot, race};
 use ringlane_sorted::SortedMap;
 use ringlane_transport::Dialer;
@@ -115,7 +115,13 @@ impl Inner {
 }
 
 impl Transport for Links {
-    fn call(&self, endpoint: &Endpoint, lane: Lane, message: Vec<u8>, timeout: Duration) -> Answer {
+    fn call(
+        &self,
+        endpoint: &Endpoint,
+        lane: Lane,
+        message: Vec<u8>,
+        timeout: Duration,
+    ) -> ResponseFuture {
         self.channel(endpoint, lane).call(self.0.reactor.clone(), message, timeout)
     }
 }
@@ -126,7 +132,7 @@ impl Channel {
         reactor: Reactor,
         message: Vec<u8>,
         timeout: Duration,
-    ) -> Answer {
+    ) -> ResponseFuture {
         if self.outbox.is_full() {
             let full = CallError::Unreachable("the send queue is full".to_owned());
             return Box::pin(std::future::ready(Err(full)));

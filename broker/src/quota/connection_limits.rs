@@ -15,7 +15,7 @@ const DELAY_MAX: Duration = Duration::from_secs(10);
 
 /// Why a new connection is closed.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub(crate) enum Refusal {
+pub(crate) enum LimitReached {
     #[error("max.connections ({0}) reached")]
     Broker(i32),
     #[error("max.connections of the listener {0} ({1}) reached")]
@@ -112,7 +112,7 @@ impl Counts {
         subject: &Subject,
         limits: &Limits,
         now: Instant,
-    ) -> Result<Duration, Refusal> {
+    ) -> Result<Duration, LimitReached> {
         let Some(listener) = &subject.listener else { return Ok(Duration::ZERO) };
         let of_broker = Some(limits.creation_rate).filter(|_| subject.counts_for_broker());
         let of_listener = limits.listeners.of(listener, MAX_CREATION_RATE);
@@ -123,7 +123,7 @@ impl Counts {
             let account = Account { user: None, client_id: name };
             let allowance = Allowance { limit: rate.max(1).into(), account };
             if self.created.record(&allowance, 0, now) >= DELAY_MAX {
-                return Err(Refusal::CreationRate(rate));
+                return Err(LimitReached::CreationRate(rate));
             }
             allowances.push(allowance);
         }
@@ -138,18 +138,18 @@ impl Counts {
         subject: Subject,
         limits: &Limits,
         address_max: i32,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), LimitReached> {
         if subject.counts_for_broker() && self.total >= limits.total {
-            return Err(Refusal::Broker(limits.total));
+            return Err(LimitReached::Broker(limits.total));
         }
         if let Some(name) = &subject.listener
             && let Some(max) = limits.listeners.of(name, MAX_CONNECTIONS)
             && self.by_listener.get(&subject.listener).is_some_and(|count| *count >= max)
         {
-            return Err(Refusal::Listener(name.clone(), max));
+            return Err(LimitReached::Listener(name.clone(), max));
         }
         if self.by_address.get(&subject.address_key()).copied().unwrap_or(0) >= address_max {
-            return Err(Refusal::Address(address_max));
+            return Err(LimitReached::Address(address_max));
         }
         self.add(id, subject);
         Ok(())
@@ -203,10 +203,10 @@ mod tests {
         let (mut counts, limits) = setup(&[("max.connections", "2"), own]);
         let mut admit = |n, name| counts.admit((ShardId(0), n), subject(name), &limits, 3).err();
         assert_eq!([admit(0, "CLIENT"), admit(1, "CLIENT"), admit(2, "HTTP")], [None, None, None]);
-        assert_eq!(admit(3, "CLIENT"), Some(Refusal::Broker(2)));
-        assert_eq!(admit(4, "HTTP"), Some(Refusal::Address(3)));
+        assert_eq!(admit(3, "CLIENT"), Some(LimitReached::Broker(2)));
+        assert_eq!(admit(4, "HTTP"), Some(LimitReached::Address(3)));
         assert_eq!([admit(5, "INTERNAL"), admit(6, "INTERNAL")], [None, None]);
-        assert_eq!(admit(7, "INTERNAL"), Some(Refusal::Listener("INTERNAL".into(), 2)));
+        assert_eq!(admit(7, "INTERNAL"), Some(LimitReached::Listener("INTERNAL".into(), 2)));
         (0..8).for_each(|n| counts.remove((ShardId(0), n)));
         assert!(counts.total == 0 && counts.by_address.is_empty());
     }
@@ -217,7 +217,7 @@ mod tests {
         let mut turn = |name| counts.reserve_turn(&subject(name), &limits, Instant::default());
         let delays_ms: Vec<_> = (0..40).map(|_| turn("CLIENT").unwrap().as_millis()).collect();
         assert_eq!((delays_ms[19], delays_ms[20], delays_ms[39]), (0, 500, 10_000));
-        assert_eq!(turn("CLIENT"), Err(Refusal::CreationRate(2)));
+        assert_eq!(turn("CLIENT"), Err(LimitReached::CreationRate(2)));
         assert_eq!(turn("INTERNAL"), Ok(Duration::ZERO));
     }
 }

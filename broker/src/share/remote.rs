@@ -1,7 +1,7 @@
 //! Sends an operation to the share coordinator of another broker, in Kafka's requests.
 
 use ringlane_batch::{LeaderEpoch, Offset};
-use ringlane_client::Answer;
+use ringlane_client::ResponseFrame;
 use ringlane_controller::{BrokerId, ShardIndex};
 use ringlane_share::state::{Operation, Response, State, StateBatch, StateKey};
 use ringlane_wire::messages::{
@@ -136,7 +136,7 @@ impl Call<'_> {
         )
     }
 
-    async fn send(&self, version: i16, request: &impl Request) -> Result<Answer, ErrorCode> {
+    async fn send(&self, version: i16, request: &impl Request) -> Result<ResponseFrame, ErrorCode> {
         let (shard, (broker, core)) = (self.shard, self.target);
         let image = shard.image.current();
         let endpoint = peers::endpoint(&image, &shard.config, broker, Some(core));

@@ -20,7 +20,7 @@ pub(crate) enum Mode {
 
 /// What `ringlane log recovery` says of one log.
 #[derive(Clone, Debug)]
-pub(crate) struct Told {
+pub(crate) struct Acknowledged {
     pub(crate) topic: String,
     pub(crate) partition: i32,
     pub(crate) file: PathBuf,
@@ -29,7 +29,7 @@ pub(crate) struct Told {
     pub(crate) journal_bytes: u64,
 }
 
-impl Told {
+impl Acknowledged {
     fn new(log: &Value) -> Self {
         let text = |name: &str| log[name].as_str().expect("text").to_string();
         let number = |name: &str| log[name].as_u64().expect("a number");
@@ -45,19 +45,19 @@ impl Told {
 }
 
 /// Asks the binary.
-pub(crate) fn recovery(data: &Path) -> Vec<Told> {
+pub(crate) fn recovery(data: &Path) -> Vec<Acknowledged> {
     let mut command = Command::new(env!("CARGO_BIN_EXE_ringlane"));
     let output = command.args(["log", "recovery", "--json"]).arg(data).output().expect("it runs");
     let said = String::from_utf8_lossy(&output.stderr);
     let text = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "log recovery: {said}{text}");
     let logs: Value = serde_json::from_str(&text).expect("JSON");
-    logs.as_array().expect("an array").iter().map(Told::new).collect()
+    logs.as_array().expect("an array").iter().map(Acknowledged::new).collect()
 }
 
 /// Damages every log that is durable behind what is synced. If batches `may_bypass` the journal,
 /// the kill may have taken the entry of a completed sync, so whole files count as synced.
-pub(crate) fn damage(logs: &[Told], mode: Mode, may_bypass: bool, random: &mut Random) {
+pub(crate) fn damage(logs: &[Acknowledged], mode: Mode, may_bypass: bool, random: &mut Random) {
     let len = |path: &Path| fs::metadata(path).map_or(0, |metadata| metadata.len());
     let synced = |path: &Path, known: u64| if may_bypass { len(path).max(known) } else { known };
     for log in logs.iter().filter(|log| !log.topic.starts_with(CACHED)) {

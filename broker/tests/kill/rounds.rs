@@ -9,7 +9,7 @@ use std::time::Instant;
 use rdkafka::admin::AdminOptions;
 
 use super::audit::{Ends, audit, fresh};
-use super::damage::{Mode, Told, damage, recovery};
+use super::damage::{Acknowledged, Mode, damage, recovery};
 use super::ledger::Ledger;
 use super::load::{CACHED, Load, STREAMS};
 use crate::support::broker::{Directory, Launch, set, wait_until};
@@ -202,7 +202,11 @@ impl<'a> Rounds<'a> {
     }
 
     /// What a start is expected to find, after damage and starts that did not come to their end.
-    fn damage_and_kill_starts(&mut self, mode: Option<Mode>, is_clean: bool) -> (Vec<Told>, u64) {
+    fn damage_and_kill_starts(
+        &mut self,
+        mode: Option<Mode>,
+        is_clean: bool,
+    ) -> (Vec<Acknowledged>, u64) {
         let data = self.directory.path("data");
         let mut killed_starts = 0;
         loop {
@@ -233,7 +237,7 @@ impl<'a> Rounds<'a> {
     }
 
     /// Damage behind what is synced leaves what was acknowledged, and what is not damaged.
-    fn check_damage(&self, before: &[Told], after: &[Told]) {
+    fn check_damage(&self, before: &[Acknowledged], after: &[Acknowledged]) {
         assert_eq!(before.len(), after.len(), "{before:?} {after:?}");
         for (before, after) in before.iter().zip(after) {
             assert!(after.log_end_offset <= before.log_end_offset, "{before:?} {after:?}");
@@ -244,7 +248,7 @@ impl<'a> Rounds<'a> {
     }
 
     /// The command told where logs end; producers that went on have added to them.
-    fn check_told(&self, told: &[Told], is_more: bool) {
+    fn check_told(&self, told: &[Acknowledged], is_more: bool) {
         for log in told {
             let Some(end) = self.ends.get(&(log.topic.clone(), log.partition)) else { continue };
             match is_more {

@@ -2,7 +2,7 @@
 //! all tests of `ringlane-sim` take too long for a plain `cargo test`. To replay a failure, run
 //! `.ci/cargo run -p ringlane-sim -- --brokers 3 --seed N`.
 
-use ringlane_sim::several::seeds::try_run;
+use ringlane_sim::multi_broker::seeds::try_run;
 
 fn assert_invariants_hold(seeds: &[u64]) {
     for &seed in seeds {

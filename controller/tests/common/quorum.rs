@@ -11,7 +11,8 @@ use std::time::Duration;
 use super::commands::options;
 use bytes::Bytes;
 use ringlane_controller::{
-    Answer, BrokerId, CallError, Controller, Endpoint, Lane, Member, Options, Quorum, Transport,
+    BrokerId, CallError, Controller, Endpoint, Lane, Member, Options, Quorum, ResponseFuture,
+    Transport,
 };
 use ringlane_reactor::sim::{CrashKind, HostId, Simulation};
 use ringlane_reactor::{AddressReservation, Queue, Reactor, Stream};
@@ -52,7 +53,13 @@ thread_local! {
 }
 
 impl Transport for OneByOne {
-    fn call(&self, endpoint: &Endpoint, lane: Lane, message: Vec<u8>, timeout: Duration) -> Answer {
+    fn call(
+        &self,
+        endpoint: &Endpoint,
+        lane: Lane,
+        message: Vec<u8>,
+        timeout: Duration,
+    ) -> ResponseFuture {
         CALLS.with_borrow_mut(|calls| calls.insert((self.1.clone(), endpoint.host.clone())));
         if BLOCKED.with_borrow(|blocked| blocked.contains(&(endpoint.clone(), lane))) {
             return Box::pin(async { Err(CallError::Unreachable("a firewall".to_owned())) });

@@ -9,13 +9,13 @@ use ringlane_transport::Dialer;
 use ringlane_wire::messages::{FindCoordinatorRequest, MetadataRequest};
 use ringlane_wire::{ApiKey, ErrorCode, Request};
 
-use crate::answer::Answer;
 use crate::backoff::Retry;
 use crate::config::ClientConfig;
 use crate::connection::Connection;
 use crate::error::Error;
 use crate::metadata::{self, BrokerInfo, Metadata, NodeId, TopicInfo, join_address};
 use crate::pool::{Pool, Purpose};
+use crate::response_frame::ResponseFrame;
 use crate::trouble::Trouble;
 
 /// What a broker may coordinate, by its key type in FindCoordinator.
@@ -313,7 +313,7 @@ impl Client {
     pub(crate) async fn call_any<R: Request, T>(
         &self,
         request: &R,
-        check: impl Fn(&Answer) -> Result<T, Error>,
+        check: impl Fn(&ResponseFrame) -> Result<T, Error>,
     ) -> Result<T, Error> {
         let mut retry = self.call_retry();
         loop {
@@ -360,7 +360,7 @@ impl Client {
         &self,
         group: &str,
         request: &R,
-        check: impl Fn(&Answer) -> Result<T, Error>,
+        check: impl Fn(&ResponseFrame) -> Result<T, Error>,
     ) -> Result<T, Error> {
         let mut retry = self.call_retry();
         loop {

@@ -29,9 +29,9 @@ use ringlane_wire::{ApiKey, Request};
 
 pub use pending::{Pending, Sent};
 
-use crate::answer::Answer;
 use crate::config::ClientConfig;
 use crate::error::Error;
+use crate::response_frame::ResponseFrame;
 use crate::versions::Versions;
 use throttle::ThrottleField;
 
@@ -275,7 +275,7 @@ impl Connection {
     ///
     /// # Errors
     /// As [`Self::start`]; `Disconnected`, `TimedOut`.
-    pub async fn call<R: Request>(&self, request: &R) -> Result<Answer, Error> {
+    pub async fn call<R: Request>(&self, request: &R) -> Result<ResponseFrame, Error> {
         self.start(request)?.await
     }
 
@@ -283,7 +283,11 @@ impl Connection {
     ///
     /// # Errors
     /// As [`Self::call`].
-    pub async fn call_in<R: Request>(&self, version: i16, request: &R) -> Result<Answer, Error> {
+    pub async fn call_in<R: Request>(
+        &self,
+        version: i16,
+        request: &R,
+    ) -> Result<ResponseFrame, Error> {
         let theirs = self.0.versions.theirs(R::API_KEY);
         if !theirs.as_ref().is_some_and(|theirs| theirs.contains(&version)) {
             let (address, api_key) = (self.address().clone(), R::API_KEY);
@@ -300,7 +304,7 @@ impl Connection {
         &self,
         request: &R,
         extra: Duration,
-    ) -> Result<Answer, Error> {
+    ) -> Result<ResponseFrame, Error> {
         let timeout = self.0.shared.request_timeout.saturating_add(extra);
         let version = self.version(R::API_KEY)?;
         self.0.shared.start(version, request, timeout)?.await

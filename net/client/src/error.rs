@@ -67,7 +67,7 @@ pub enum Error {
         theirs: Option<RangeInclusive<i16>>,
     },
     /// The broker refuses.
-    Refused(Refusal),
+    Refused(ErrorResponse),
     /// A batch was not acknowledged within its delivery timeout.
     NotDelivered {
         /// The delivery timeout.
@@ -86,7 +86,7 @@ pub enum Error {
 
 /// A broker's answer that is an error code.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refusal {
+pub struct ErrorResponse {
     /// `host:port` of the broker.
     pub address: Rc<str>,
     /// What was asked.
@@ -108,7 +108,7 @@ pub enum RecordFault {
     MissingSchema,
 }
 
-impl Refusal {
+impl ErrorResponse {
     /// Returns why a record was invalid, if the broker's message tells. The protocol has one error
     /// code for all causes.
     pub fn record_fault(&self) -> Option<RecordFault> {
@@ -229,7 +229,7 @@ impl fmt::Display for Error {
     }
 }
 
-impl fmt::Display for Refusal {
+impl fmt::Display for ErrorResponse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { address, api_key, subject, code, message } = self;
         let separator = if subject.is_empty() { "" } else { " of " };

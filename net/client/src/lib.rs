@@ -29,7 +29,6 @@
 //! ```
 
 mod admin;
-mod answer;
 mod backoff;
 pub mod balance;
 mod client;
@@ -54,6 +53,7 @@ mod offsets;
 mod pool;
 mod producer;
 pub mod remote;
+mod response_frame;
 pub mod route;
 pub mod share;
 pub mod transactions;
@@ -67,7 +67,6 @@ pub use admin::{
     GroupDescription, GroupListing, GroupMember, GroupOffset, NewTopic, ScramCredential,
     ScramUsers,
 };
-pub use answer::Answer;
 pub use client::Client;
 pub use config::ClientConfig;
 pub use connection::{Connection, Pending, Sent};
@@ -75,7 +74,7 @@ pub use consumer::{
     Consumer, ConsumerConfig, Extent, Fetched, Isolation, OffsetReset, PositionReset, ResetCause,
     fetch_once,
 };
-pub use error::{Error, RecordFault, Refusal};
+pub use error::{Error, ErrorResponse, RecordFault};
 pub use group::{
     Assignor, CommittedOffset, Committer, GroupConfig, GroupConsumer, GroupSession, Start,
     Subscription,
@@ -86,3 +85,4 @@ pub use producer::{
     Acknowledged, Acks, Delivery, FailedRecords, Ledger, Producer, ProducerConfig, ProducerRecord,
     RetiredId, SendCounts, Throttles, murmur2,
 };
+pub use response_frame::ResponseFrame;

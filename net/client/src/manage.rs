@@ -5,10 +5,10 @@ use ringlane_wire::messages::ManageRequest;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::answer::Answer;
 use crate::client::Client;
 use crate::error::Error;
 use crate::metadata::NodeId;
+use crate::response_frame::ResponseFrame;
 
 /// The arguments of a call.
 pub trait Call: Serialize + DeserializeOwned {
@@ -52,19 +52,19 @@ pub fn encode<C: Call>(call: &C) -> Result<Vec<u8>, Error> {
 ///
 /// # Errors
 /// `Refused` with the broker's reason, or `Protocol`.
-pub fn decode<C: Call>(answer: &Answer) -> Result<C::Response, Error> {
+pub fn decode<C: Call>(answer: &ResponseFrame) -> Result<C::Response, Error> {
     serde_json::from_slice(body(answer, C::NAME)?).map_err(|error| Error::Protocol {
         address: answer.address().clone(),
         reason: format!("its response to {} cannot be decoded: {error}", C::NAME),
     })
 }
 
-async fn send(client: &Client, name: &str, arguments: &[u8]) -> Result<Answer, Error> {
+async fn send(client: &Client, name: &str, arguments: &[u8]) -> Result<ResponseFrame, Error> {
     let request = ManageRequest { name, body: arguments };
     client.call_any(&request, |answer| body(answer, name).map(|_| answer.clone())).await
 }
 
-fn body<'a>(answer: &'a Answer, name: &str) -> Result<&'a [u8], Error> {
+fn body<'a>(answer: &'a ResponseFrame, name: &str) -> Result<&'a [u8], Error> {
     let response = answer.decode::<ManageRequest<'_>>()?;
     answer.check(response.error_code, name, response.error_message)?;
     Ok(response.body)

@@ -11,8 +11,8 @@ use ringlane_wire::messages::metadata::{
 };
 use ringlane_wire::{ErrorCode, Uuid};
 
-use crate::answer::Answer;
 use crate::error::Error;
+use crate::response_frame::ResponseFrame;
 
 /// The number by which clients address a broker (or one core of it).
 pub type NodeId = i32;
@@ -113,7 +113,7 @@ impl Metadata {
     /// Takes over a response. `is_complete` when it was asked for all topics. The answer is the first topic in error.
     pub(crate) fn update(
         &mut self,
-        answer: &Answer,
+        answer: &ResponseFrame,
         response: &MetadataResponse<'_>,
         is_complete: bool,
         now: Instant,

@@ -2,12 +2,12 @@
 
 use ringlane_wire::{ApiKey, ErrorCode, Request};
 
-use crate::answer::Answer;
 use crate::client::{Client, CoordinatorType};
 use crate::cluster;
 use crate::connection::Connection;
-use crate::error::{Error, Refusal};
+use crate::error::{Error, ErrorResponse};
 use crate::metadata::NodeId;
+use crate::response_frame::ResponseFrame;
 
 /// Where a request goes.
 #[derive(Clone, Copy, Debug)]
@@ -30,7 +30,7 @@ pub async fn call_once(
     client: &Client,
     target: Target<'_>,
     request: &impl Request,
-) -> Result<Answer, Error> {
+) -> Result<ResponseFrame, Error> {
     connect(client, target).await?.call(request).await
 }
 
@@ -42,7 +42,7 @@ pub async fn call<T>(
     client: &Client,
     target: Target<'_>,
     request: &impl Request,
-    read: impl Fn(&Answer) -> Result<T, Error>,
+    read: impl Fn(&ResponseFrame) -> Result<T, Error>,
 ) -> Result<T, Error> {
     let mut retry = client.call_retry();
     loop {
@@ -82,7 +82,7 @@ async fn leader(client: &Client, topic: &str, index: i32) -> Result<NodeId, Erro
         return Err(Error::Invalid(format!("{topic} has no partition {index}")));
     };
     partition.leader.ok_or_else(|| {
-        Error::Refused(Refusal {
+        Error::Refused(ErrorResponse {
             address: "the cluster".into(),
             api_key: ApiKey::Metadata,
             subject: format!("{topic}-{index}"),

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use ringlane_batch::{BatchView, LeaderEpoch, Offset, TimestampMs, batches};
 use ringlane_storage::{AppendError, Log, Origin};
 
+use crate::acknowledged::{Acknowledged, Row, Sent};
 use crate::common::{batch_of, read_all};
-use crate::told::{Row, Sent, Told};
 
 /// No batch of these tests decompresses to more.
 const BATCH_BYTES_MAX: usize = 1 << 20;
@@ -35,7 +35,7 @@ pub(crate) struct Found {
 
 impl Found {
     /// Asks `log` everything. Appends nothing.
-    pub(crate) async fn of(log: &Log, told: &Told, epoch: LeaderEpoch) -> Self {
+    pub(crate) async fn of(log: &Log, told: &Acknowledged, epoch: LeaderEpoch) -> Self {
         let mut found = Self {
             start: log.log_start().0,
             end: log.log_end().0,
@@ -94,7 +94,7 @@ impl Found {
         self.largest_time = largest.map(|at| (at.offset.0, at.timestamp.0));
     }
 
-    async fn ask_for_producers(&mut self, log: &Log, told: &Told, epoch: LeaderEpoch) {
+    async fn ask_for_producers(&mut self, log: &Log, told: &Acknowledged, epoch: LeaderEpoch) {
         let last_batches = told.producers(self.end).into_iter();
         for (id, last) in last_batches.filter(|(_, last)| last.end > self.start) {
             let (_, first) = last.producer.expect("a producer's batch");

@@ -12,8 +12,8 @@ mod visible_stays_visible;
 
 use std::fmt;
 
+use crate::acknowledged::Acknowledged;
 use crate::found::Found;
-use crate::told::Told;
 
 /// An invariant that does not hold.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -47,7 +47,7 @@ use holds;
 ///
 /// # Errors
 /// The first that does not hold.
-pub(crate) fn check(told: &Told, found: &Found) -> Result<(), Violation> {
+pub(crate) fn check(told: &Acknowledged, found: &Found) -> Result<(), Violation> {
     acknowledged_is_present::check(told, found)?;
     offsets_dense_and_unique::check(told, found)?;
     truncated_stays_gone::check(told, found)?;
@@ -58,7 +58,7 @@ pub(crate) fn check(told: &Told, found: &Found) -> Result<(), Violation> {
 
 /// Returns the first record of `from..to` that must be there as it was appended, but is not.
 /// Compaction may remove records before `cleanable_end` that have a newer value.
-fn first_missing(told: &Told, found: &Found, from: i64, to: i64) -> Option<i64> {
+fn first_missing(told: &Acknowledged, found: &Found, from: i64, to: i64) -> Option<i64> {
     (from.max(found.start)..to).find(|offset| {
         let row = &told.rows[*offset as usize];
         match found.rows.get(offset) {

@@ -10,11 +10,11 @@ use ringlane_reactor::Rng;
 use ringlane_reactor::sim::{CrashKind, DiskFaults, Options};
 use ringlane_storage::{Log, ReadError, StorageError};
 
+use crate::acknowledged::Acknowledged;
 use crate::common::{durable, each_seed, seeds};
 use crate::found::rows_of;
 use crate::process::{Process, data};
 use crate::roles::Role;
-use crate::told::Told;
 use crate::world::World;
 use crate::write_once::{Load, each_load};
 
@@ -62,7 +62,7 @@ fn live(world: &mut World, faults: DiskFaults, rng: &mut Rng) {
 }
 
 /// Reads every acknowledged record. How many are refused.
-async fn audit(log: &Log, told: &Told) -> u64 {
+async fn audit(log: &Log, told: &Acknowledged) -> u64 {
     let (mut at, mut refused) = (0, 0);
     while at < told.acknowledged_end {
         let read = match log.read(Offset(at), 1, Offset(i64::MAX), true).await {

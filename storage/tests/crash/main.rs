@@ -4,6 +4,7 @@
 //! in `invariants/` hold for every seed. `RINGLANE_SEED` replays one, `RINGLANE_SEEDS` runs that
 //! many.
 
+mod acknowledged;
 #[path = "../common/mod.rs"]
 mod common;
 mod every_operation;
@@ -14,9 +15,8 @@ mod lies;
 mod lost;
 mod process;
 mod roles;
+mod scenarios;
 mod steps;
-mod stories;
-mod told;
 mod work;
 mod world;
 mod write_once;

@@ -18,18 +18,18 @@ use ringlane_storage::{
     Recovered, StorageError, replay,
 };
 
+use crate::acknowledged::Acknowledged;
 use crate::common::{TOPIC, manager_config};
 use crate::found::Found;
 use crate::invariants;
 use crate::roles::Role;
-use crate::told::Told;
 use crate::write_once::Load;
 
 /// How often cleaners and retention look.
 const BACKGROUND_INTERVAL: Duration = Duration::from_millis(3);
 
 /// Of each log, by number.
-pub(crate) type Shared = Rc<RefCell<Vec<Told>>>;
+pub(crate) type Shared = Rc<RefCell<Vec<Acknowledged>>>;
 
 /// What a process is started with.
 #[derive(Clone)]
@@ -140,7 +140,7 @@ impl Process {
         self.start.roles[number]
     }
 
-    pub(crate) fn told<T>(&self, number: usize, act: impl FnOnce(&mut Told) -> T) -> T {
+    pub(crate) fn told<T>(&self, number: usize, act: impl FnOnce(&mut Acknowledged) -> T) -> T {
         act(&mut self.start.told.borrow_mut()[number])
     }
 

@@ -9,10 +9,10 @@ use ringlane_batch::{
 use ringlane_reactor::Rng;
 use ringlane_storage::{AppendError, Log, Origin};
 
+use crate::acknowledged::Row;
 use crate::common::durable;
 use crate::process::Process;
 use crate::roles::Role;
-use crate::told::Row;
 
 /// Timestamps are below this prime, and a step of another number through them meets each once.
 const TIMESTAMPS: i64 = 999_983;

@@ -6,10 +6,10 @@ use std::rc::Rc;
 use ringlane_reactor::Rng;
 use ringlane_reactor::sim::{CrashKind, HostId, Options, Simulation};
 
+use crate::acknowledged::Acknowledged;
 use crate::common;
 use crate::process::{Process, Shared, Start};
 use crate::roles::Role;
-use crate::told::Told;
 use crate::write_once::Load;
 
 /// One of a host's lives.
@@ -52,7 +52,7 @@ impl World {
     pub(crate) fn new(options: Options, roles: Vec<Role>, journal_files: u32) -> Self {
         crate::steps::collect();
         let (simulation, host) = common::world(options);
-        let told = roles.iter().map(|_| Told::default()).collect();
+        let told = roles.iter().map(|_| Acknowledged::default()).collect();
         let told = Rc::new(RefCell::new(told));
         Self { simulation, host, roles, told, journal_files, load: Load::default(), lives: 0 }
     }

@@ -1,5 +1,5 @@
-//! Tests the journal in the simulation and on the real disk (`real_disk.rs`). `stories.rs` has
-//! stories of its writer, `crash.rs` crashes at any of its operations, `damage.rs` disks that lie
+//! Tests the journal in the simulation and on the real disk (`real_disk.rs`). `scenarios.rs` has
+//! scenarios of its writer, `crash.rs` crashes at any of its operations, `damage.rs` disks that lie
 //! or decay. `RINGLANE_SEED` replays one seed, `RINGLANE_SEEDS` runs that many.
 
 #[path = "../common/mod.rs"]
@@ -7,5 +7,5 @@ mod common;
 mod crash;
 mod damage;
 mod real_disk;
-mod stories;
+mod scenarios;
 mod world;

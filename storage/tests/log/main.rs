@@ -1,4 +1,4 @@
-//! The log's stories and models, one topic a file, in one binary: a test binary of its own takes as
+//! The log's scenarios and models, one topic a file, in one binary: a test binary of its own takes as
 //! long to link as its tests to run.
 
 mod background_budget;
@@ -14,7 +14,7 @@ mod fast_drive;
 mod foretold;
 mod index_tails;
 mod log_directory;
-mod log_stories;
+mod log_scenarios;
 mod many_logs;
 mod model;
 mod narrow_drive;
@@ -34,7 +34,7 @@ mod span_readers;
 mod spans;
 mod stop;
 mod stored;
-mod transaction_stories;
+mod transaction_scenarios;
 mod transactions;
 mod unwritable;
 mod volumes;

@@ -12,7 +12,7 @@ use ringlane_storage::{Log, LogConfig, Patch, Relocation};
 
 use crate::common::*;
 use crate::relocation::other_manager;
-use crate::transaction_stories::{
+use crate::transaction_scenarios::{
     aborted, begin_transaction, damage_index, end_transaction, index, scrub,
 };
 

@@ -71,7 +71,7 @@ fn a_log_that_begins_anew_has_nothing_of_before() {
 
 /// What a process told before it died.
 #[derive(Clone, Copy, Default)]
-struct Told {
+struct Acknowledged {
     is_restarted: bool,
     /// The records before this are durable.
     end: i64,
@@ -82,7 +82,7 @@ struct Told {
 fn crash_at(operation: u64, kind: CrashKind) -> bool {
     let (mut simulation, host) = world(Options::seed(operation));
     let log = simulation.block_on(host, |reactor| async move { filled(&reactor).await });
-    let told = Rc::new(Cell::new(Told::default()));
+    let told = Rc::new(Cell::new(Acknowledged::default()));
     let tell = told.clone();
     simulation.crash_at(host, operation, kind);
     let ended = simulation.try_block_on(host, move |reactor| async move {
@@ -91,7 +91,7 @@ fn crash_at(operation: u64, kind: CrashKind) -> bool {
             durable(&log).await;
             // A process that crashed does not return from here.
             reactor.yield_now().await;
-            tell.set(Told { is_restarted: true, end });
+            tell.set(Acknowledged { is_restarted: true, end });
             follow(&log, end).await;
         }
     });
@@ -106,7 +106,7 @@ fn crash_at(operation: u64, kind: CrashKind) -> bool {
 }
 
 /// Checks that the log is as it was, or has only what came after its restart.
-async fn check(reactor: &Reactor, told: Told) {
+async fn check(reactor: &Reactor, told: Acknowledged) {
     let foretold = foretold_end(reactor).await;
     let log = open(reactor, small()).await;
     let (start, end) = (log.log_start().0, log.log_end().0);

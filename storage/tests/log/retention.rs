@@ -366,12 +366,12 @@ fn a_full_disk_does_not_stop_retention() {
 
 /// What the world was told before a crash.
 #[derive(Clone, Copy, Default)]
-struct Told {
+struct Acknowledged {
     start: i64,
     durable_end: i64,
 }
 
-async fn work(log: &Log, told: &Rc<RefCell<Told>>, rng: &mut Rng) {
+async fn work(log: &Log, told: &Rc<RefCell<Acknowledged>>, rng: &mut Rng) {
     for _ in 0..25 {
         match rng.below(10) {
             0..6 => {
@@ -398,7 +398,7 @@ async fn work(log: &Log, told: &Rc<RefCell<Told>>, rng: &mut Rng) {
     }
 }
 
-async fn check(log: &Log, told: &RefCell<Told>) {
+async fn check(log: &Log, told: &RefCell<Acknowledged>) {
     let told = { *told.borrow() };
     let (start, end) = (log.log_start().0, log.log_end().0);
     assert!(start >= told.start, "what was deleted returned: {start}, told {}", told.start);
@@ -428,7 +428,7 @@ fn a_crash_within_a_deletion_leaves_no_hole_and_brings_nothing_back() {
             let log = create(&reactor, setup).await;
             log.close().await.expect("a good disk");
         });
-        let told = Rc::new(RefCell::new(Told::default()));
+        let told = Rc::new(RefCell::new(Acknowledged::default()));
         for _ in 0..4 {
             let kind = if rng.one_in(3) { CrashKind::Process } else { CrashKind::Power };
             simulation.crash_at(host, rng.below(90), kind);

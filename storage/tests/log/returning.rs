@@ -31,7 +31,7 @@ const TOGETHER: i32 = 16;
 
 /// What the processes told of the log.
 #[derive(Clone, Copy, Debug, Default)]
-struct Told {
+struct Acknowledged {
     life: i64,
     /// How many records of this life are durable.
     durable: i64,
@@ -44,7 +44,7 @@ struct Process {
     reactor: Reactor,
     _directory: LogDirectory,
     managers: Vec<LogManager>,
-    told: Rc<Cell<Told>>,
+    told: Rc<Cell<Acknowledged>>,
     config: Rc<LogConfig>,
     rng: Rng,
     changes_shards: bool,
@@ -54,7 +54,7 @@ impl Process {
     /// Replays the journals. No log is open yet.
     async fn start(
         reactors: Vec<Reactor>,
-        told: Rc<Cell<Told>>,
+        told: Rc<Cell<Acknowledged>>,
         rng: Rng,
     ) -> (Self, Arc<Recovered>) {
         let (data, disk) = (Path::new(DATA), reactors[0].disk());
@@ -115,7 +115,7 @@ impl Process {
         let disk = self.reactor.disk();
         recovered.remove_salvaged(&disk, &[].into()).await.expect("a good disk");
         self.turn().await;
-        self.told.set(Told { is_changing: false, ..self.told.get() });
+        self.told.set(Acknowledged { is_changing: false, ..self.told.get() });
     }
 
     /// Appends to the log, and has it leave and return.
@@ -131,7 +131,7 @@ impl Process {
                     false => log.checkpoint().await.expect("a good disk"),
                 }
                 self.turn().await;
-                self.told.set(Told { durable: log.log_end().0, ..self.told.get() });
+                self.told.set(Acknowledged { durable: log.log_end().0, ..self.told.get() });
             }
             while self.changes_shards && self.rng.one_in(2) {
                 log = self.hand_over(log).await;
@@ -152,7 +152,7 @@ impl Process {
     }
 
     async fn leave_and_return(&mut self, log: Log) -> Log {
-        self.told.set(Told { is_changing: true, ..self.told.get() });
+        self.told.set(Acknowledged { is_changing: true, ..self.told.get() });
         log.delete().await.expect("a good disk");
         self.begin_life().await
     }
@@ -160,7 +160,7 @@ impl Process {
     /// Creates the log on any shard, alone or together with others.
     async fn begin_life(&mut self) -> Log {
         let life = self.told.get().life + 1;
-        self.told.set(Told { is_changing: true, ..self.told.get() });
+        self.told.set(Acknowledged { is_changing: true, ..self.told.get() });
         let new = |n: i32| {
             let partition = if n == 0 { 0 } else { life as i32 * TOGETHER + n };
             let directory = Path::new(DATA).join(format!("orders-{partition}"));
@@ -172,7 +172,7 @@ impl Process {
         let created = Log::create_all(&self.draw_manager(), new).await;
         let log = created.into_iter().next().expect("as many as new ones");
         self.turn().await;
-        self.told.set(Told { life, durable: 0, is_changing: false });
+        self.told.set(Acknowledged { life, durable: 0, is_changing: false });
         log.expect("a good disk")
     }
 
@@ -187,7 +187,7 @@ impl Process {
 }
 
 /// Checks that the log has the records of its last life, and no others.
-async fn check(log: &Log, told: Told) -> Told {
+async fn check(log: &Log, told: Acknowledged) -> Acknowledged {
     let end = log.log_end().0;
     assert!(end >= told.durable || told.is_changing, "it ends at {end}: {told:?}");
     let bytes = read_all(log).await;
@@ -198,7 +198,7 @@ async fn check(log: &Log, told: Told) -> Told {
     let life = told.life + i64::from(end == 0);
     // A killed process may have left a new log's name in the page cache, until the startup's sync.
     let is_changing = told.is_changing && end == 0;
-    Told { life, durable: told.durable.min(end), is_changing }
+    Acknowledged { life, durable: told.durable.min(end), is_changing }
 }
 
 #[test]
@@ -214,7 +214,8 @@ fn a_log_that_changes_shards_survives_a_crash_at_any_step() {
 fn crash_repeatedly(seed_count: u64, changes_shards: bool) {
     each_seed("returning", seeds(seed_count), |seed| {
         let (mut simulation, host) = world(Options::seed(seed));
-        let (told, mut rng) = (Rc::new(Cell::new(Told::default())), Rng::new(seed ^ 0x1eaf));
+        let (told, mut rng) =
+            (Rc::new(Cell::new(Acknowledged::default())), Rng::new(seed ^ 0x1eaf));
         for process in 1..=PROCESSES {
             let kind = if rng.one_in(2) { CrashKind::Process } else { CrashKind::Power };
             let cut = if process < PROCESSES { rng.below(CUT_MAX) } else { u64::MAX / 2 };

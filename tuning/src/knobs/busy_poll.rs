@@ -1,10 +1,10 @@
 //! Whether blocking reads and polls spin on the network card.
 
-use crate::knob::{Knob, Row};
+use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 use crate::sysctl;
 
-pub(super) const KNOB: Knob = Knob {
+pub(super) const KNOB: HostSetting = HostSetting {
     name: "busy_poll",
     title: "busy polling of sockets",
     wanted: "`net.core.busy_poll` and `net.core.busy_read` 0",

@@ -1,10 +1,10 @@
 //! What the kernel reads the time from.
 
 use crate::change::Change;
-use crate::knob::{Knob, Row};
+use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 
-pub(super) const KNOB: Knob = Knob {
+pub(super) const KNOB: HostSetting = HostSetting {
     name: "clock_source",
     title: "clock source",
     wanted: "`tsc`, or another that is read without a system call (`arch_sys_counter`, `kvm-clock`, `hyperv_clocksource_tsc_page`)",

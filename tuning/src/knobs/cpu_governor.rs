@@ -3,10 +3,10 @@
 use crate::change::Change;
 use crate::cpu_set::CpuSet;
 use crate::group;
-use crate::knob::{Knob, Row};
+use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 
-pub(super) const KNOB: Knob = Knob {
+pub(super) const KNOB: HostSetting = HostSetting {
     name: "cpu_governor",
     title: "CPU frequency governor",
     wanted: "`performance`",

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use crate::change::Change;
 use crate::cpu_set::CpuSet;
-use crate::knob::{Knob, Row};
+use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 
-pub(super) const KNOB: Knob = Knob {
+pub(super) const KNOB: HostSetting = HostSetting {
     name: "cpu_idle",
     title: "CPU idle states",
     wanted: "states that take more than 20 µs to leave are disabled",

@@ -1,10 +1,10 @@
 //! How much may be dirty in the page cache before it is written, and before writers wait.
 
-use crate::knob::{Knob, Row};
+use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 use crate::sysctl;
 
-pub(super) const KNOB: Knob = Knob {
+pub(super) const KNOB: HostSetting = HostSetting {
     name: "dirty_pages",
     title: "dirty pages",
     wanted: "`vm.dirty_background_ratio` 5 or less, `vm.dirty_ratio` 40 or more; limits in bytes are left as they are",

@@ -1,10 +1,10 @@
 //! The file system of the data directory.
 
 use crate::fast_commit;
-use crate::knob::{Knob, Row};
+use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 
-pub(super) const KNOB: Knob = Knob {
+pub(super) const KNOB: HostSetting = HostSetting {
     name: "file_system",
     title: "file system of the data",
     wanted: "ext4 without `fast_commit`, or XFS",

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use crate::change::Change;
 use crate::host::{InterruptPlace, Nic};
-use crate::knob::{Knob, Row};
+use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 
-pub(super) const KNOB: Knob = Knob {
+pub(super) const KNOB: HostSetting = HostSetting {
     name: "interrupt_affinity",
     title: "interrupts of network cards",
     wanted: "spread evenly over the SMT siblings of the shards' cores (without SMT, over those \

@@ -2,10 +2,10 @@
 
 use crate::block_devices::{self, BlockDevice};
 use crate::change::{Change, chosen};
-use crate::knob::{Knob, Row};
+use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 
-pub(super) const KNOB: Knob = Knob {
+pub(super) const KNOB: HostSetting = HostSetting {
     name: "io_scheduler",
     title: "I/O scheduler",
     wanted: "`none` for NVMe, SSD and virtual disks, `mq-deadline` for spinning disks",

@@ -3,11 +3,11 @@
 use ringlane_reactor::requirements;
 
 use crate::change::Change;
-use crate::knob::{Knob, Row};
+use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 use crate::sysctl;
 
-pub(super) const KNOB: Knob = Knob {
+pub(super) const KNOB: HostSetting = HostSetting {
     name: "io_uring_disabled",
     title: "who may use io_uring",
     wanted: "`kernel.io_uring_disabled` 0",

@@ -2,10 +2,10 @@
 
 use ringlane_reactor::requirements;
 
-use crate::knob::{Knob, Row};
+use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 
-pub(super) const KNOB: Knob = Knob {
+pub(super) const KNOB: HostSetting = HostSetting {
     name: "kernel",
     title: "kernel version",
     wanted: "Linux 6.1 or newer",

@@ -1,10 +1,10 @@
 //! Connections that may wait to be accepted.
 
-use crate::knob::{Knob, Row};
+use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 use crate::sysctl;
 
-pub(super) const KNOB: Knob = Knob {
+pub(super) const KNOB: HostSetting = HostSetting {
     name: "listen_backlog",
     title: "connections that wait to be accepted",
     wanted: "`net.core.somaxconn` 4096 or more, `net.ipv4.tcp_max_syn_backlog` 4096 or more",

@@ -2,11 +2,11 @@
 
 use ringlane_reactor::requirements;
 
-use crate::knob::{Knob, Row};
+use crate::knob::{HostSetting, Row};
 use crate::limits::{self, Limit};
 use crate::machine::Machine;
 
-pub(super) const KNOB: Knob = Knob {
+pub(super) const KNOB: HostSetting = HostSetting {
     name: "locked_memory",
     title: "RLIMIT_MEMLOCK",
     wanted: "512 KiB and 8 MiB per core, or unlimited (`LimitMEMLOCK=infinity`)",

@@ -2,11 +2,11 @@
 
 use ringlane_reactor::requirements::is_older_than;
 
-use crate::knob::{Knob, Row};
+use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 use crate::mounts::Mount;
 
-pub(super) const KNOB: Knob = Knob {
+pub(super) const KNOB: HostSetting = HostSetting {
     name: "mount_options",
     title: "mount options of the data",
     wanted: "`noatime` or `relatime`; barriers on; neither `sync`, `dirsync`, `data=journal`, \

@@ -2,11 +2,11 @@
 
 use ringlane_reactor::requirements;
 
-use crate::knob::{Knob, Row};
+use crate::knob::{HostSetting, Row};
 use crate::limits::{self, Limit};
 use crate::machine::Machine;
 
-pub(super) const KNOB: Knob = Knob {
+pub(super) const KNOB: HostSetting = HostSetting {
     name: "open_files",
     title: "RLIMIT_NOFILE",
     wanted: "65536 or more (`LimitNOFILE=1048576`)",

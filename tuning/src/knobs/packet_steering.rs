@@ -3,11 +3,11 @@
 use crate::change::Change;
 use crate::cpu_set::CpuSet;
 use crate::host::Nic;
-use crate::knob::{Knob, Row};
+use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 use crate::root::Unread;
 
-pub(super) const KNOB: Knob = Knob {
+pub(super) const KNOB: HostSetting = HostSetting {
     name: "packet_steering",
     title: "RPS and XPS",
     wanted: "`rps_cpus`: all CPUs of the card's node if receive queues are fewer than CPUs, else \

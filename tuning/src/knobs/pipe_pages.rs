@@ -1,10 +1,10 @@
 //! Memory that the pipes of one user may take.
 
-use crate::knob::{Knob, Row};
+use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 use crate::sysctl;
 
-pub(super) const KNOB: Knob = Knob {
+pub(super) const KNOB: HostSetting = HostSetting {
     name: "pipe_pages",
     title: "memory of pipes",
     wanted: "`fs.pipe-user-pages-soft` 16384 or more, or 0 (no limit)",

@@ -2,10 +2,10 @@
 
 use crate::block_devices::{self, BlockDevice};
 use crate::change::Change;
-use crate::knob::{Knob, Row};
+use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 
-pub(super) const KNOB: Knob = Knob {
+pub(super) const KNOB: HostSetting = HostSetting {
     name: "queue_depth",
     title: "queue depth of block devices",
     wanted: "`nr_requests` 128 or more",

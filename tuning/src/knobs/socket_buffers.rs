@@ -1,12 +1,12 @@
 //! How far the kernel lets the buffers of a connection grow.
 
 use crate::change::Change;
-use crate::knob::{Knob, Row};
+use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 use crate::numbers;
 use crate::sysctl;
 
-pub(super) const KNOB: Knob = Knob {
+pub(super) const KNOB: HostSetting = HostSetting {
     name: "socket_buffers",
     title: "socket buffers",
     wanted: "the last figure of `net.ipv4.tcp_rmem` and `tcp_wmem` 16 MiB or more, `net.core.rmem_max` and `wmem_max` too",

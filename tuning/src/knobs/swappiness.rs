@@ -1,10 +1,10 @@
 //! Whether the kernel swaps out what the broker has in memory.
 
-use crate::knob::{Knob, Row};
+use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 use crate::sysctl;
 
-pub(super) const KNOB: Knob = Knob {
+pub(super) const KNOB: HostSetting = HostSetting {
     name: "swappiness",
     title: "swapping",
     wanted: "`vm.swappiness` 10 or less (1 is written), or no swap",

@@ -2,11 +2,11 @@
 
 use crate::change::Change;
 use crate::cpu_set::CpuSet;
-use crate::knob::{Knob, Row};
+use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 use crate::systemd;
 
-pub(super) const KNOB: Knob = Knob {
+pub(super) const KNOB: HostSetting = HostSetting {
     name: "systemd_unit",
     title: "systemd unit",
     wanted: "`Restart=` on-failure or always, `TimeoutStopSec=` 120 s or more, `OOMScoreAdjust=` -500 or less, no `CPUAffinity=` that leaves out SMT siblings",

@@ -1,10 +1,10 @@
 //! Transparent huge pages.
 
 use crate::change::{Change, chosen};
-use crate::knob::{Knob, Row};
+use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 
-pub(super) const KNOB: Knob = Knob {
+pub(super) const KNOB: HostSetting = HostSetting {
     name: "transparent_huge_pages",
     title: "transparent huge pages",
     wanted: "`enabled` madvise or never; `defrag` not always",

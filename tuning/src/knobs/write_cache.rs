@@ -1,10 +1,10 @@
 //! What the kernel believes of a device's write cache, which decides whether a durable write is durable.
 
 use crate::block_devices::{self, BlockDevice};
-use crate::knob::{Knob, Row};
+use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 
-pub(super) const KNOB: Knob = Knob {
+pub(super) const KNOB: HostSetting = HostSetting {
     name: "write_cache",
     title: "write cache of block devices",
     wanted: "`queue/write_cache` as the device reports it: `write through` with power-loss protection or without a cache, and otherwise `write back`",

@@ -49,7 +49,7 @@ impl Cluster {
         Self { simulation, broker: member.host, member, settings, clients: 0, story: None }
     }
 
-    /// A world without faults and a broker of two shards that serves: where most stories begin.
+    /// A world without faults and a broker of two shards that serves: where most scenarios begin.
     pub fn serving(seed: u64) -> Self {
         let mut cluster = Self::new(Options::seed(seed), 2, &[]);
         cluster.start();

@@ -7,8 +7,8 @@ use std::process::ExitCode;
 use clap::Parser;
 use ringlane_sim::coverage::Coverage;
 use ringlane_sim::faults::Fault;
+use ringlane_sim::multi_broker;
 use ringlane_sim::seeds::{self, Total};
-use ringlane_sim::several;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::FormatTime;
@@ -69,7 +69,7 @@ fn range(text: &str) -> Result<(u64, u64), String> {
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
     if arguments.scale {
-        print!("{}", several::scale::table());
+        print!("{}", multi_broker::scale::table());
         return ExitCode::SUCCESS;
     }
     if let Some(seed) = arguments.seed {
@@ -78,7 +78,7 @@ fn main() -> ExitCode {
         let log = tracing_subscriber::fmt().with_env_filter(filter).with_timer(VirtualTime);
         log.with_writer(std::io::stderr).init();
         let outcome = match arguments.brokers {
-            Some(count) => several::seeds::run_with(seed, count, &arguments.faults_of(seed)),
+            Some(count) => multi_broker::seeds::run_with(seed, count, &arguments.faults_of(seed)),
             None => seeds::run(seed),
         };
         println!("{outcome}");
@@ -88,7 +88,9 @@ fn main() -> ExitCode {
     let mut total = Total::default();
     for seed in arguments.seeds.0..arguments.seeds.1 {
         let outcome = match arguments.brokers {
-            Some(count) => several::seeds::try_run_with(seed, count, &arguments.faults_of(seed)),
+            Some(count) => {
+                multi_broker::seeds::try_run_with(seed, count, &arguments.faults_of(seed))
+            }
             None => seeds::try_run(seed),
         };
         total.add(seed, outcome);

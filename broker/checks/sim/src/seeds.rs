@@ -107,7 +107,7 @@ pub(crate) fn try_with(
 /// # Panics
 /// When an invariant does not hold.
 pub fn run(seed: u64) -> Outcome {
-    crate::several::seeds::standalone::run(seed)
+    crate::multi_broker::seeds::standalone::run(seed)
 }
 
 /// How the broker reads: from memory, from files by itself, or by sending parts of them.

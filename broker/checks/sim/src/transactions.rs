@@ -15,7 +15,7 @@ mod fenced_never_writes;
 mod offsets_commit_with_records;
 mod reader;
 #[cfg(test)]
-mod stories;
+mod scenarios;
 #[cfg(test)]
 mod tests;
 mod transactions_end;

@@ -101,6 +101,6 @@ mod tests {
     fn the_seeds_bypass_the_journal_and_recover_from_that() {
         run_until(|seed| _ = crate::seeds::run(seed), |_| true);
         let is_rare = |step: &str| step.starts_with("route") || step == "remainder-recovered";
-        run_until(|seed| _ = crate::several::seeds::run(seed, 3), |step| !is_rare(step));
+        run_until(|seed| _ = crate::multi_broker::seeds::run(seed, 3), |step| !is_rare(step));
     }
 }

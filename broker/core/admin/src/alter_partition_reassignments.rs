@@ -12,7 +12,7 @@ use ringlane_wire::messages::{
 };
 use serde_json::json;
 
-use crate::errors::{self, Fate};
+use crate::errors::{self, EntryResult};
 use crate::node::{Mode, Node, brokers_of};
 use crate::request::{Handled, Request};
 
@@ -76,7 +76,7 @@ async fn reassign(
     request: &Request<'_>,
     may_change_replication: bool,
     asked: Vec<Result<Reassignment, String>>,
-) -> Vec<Fate> {
+) -> Vec<EntryResult> {
     let reassignments: Vec<Reassignment> = asked.iter().flatten().cloned().collect();
     let results = if reassignments.is_empty() {
         Vec::new()

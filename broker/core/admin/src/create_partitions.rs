@@ -11,7 +11,7 @@ use ringlane_wire::messages::create_partitions::{
 };
 use serde_json::json;
 
-use crate::errors::{self, Fate};
+use crate::errors::{self, EntryResult};
 use crate::node::{Mode, Node, brokers_of};
 use crate::request::{Handled, Request};
 
@@ -27,7 +27,7 @@ pub(crate) async fn handle(request: Request<'_>) -> Handled {
         by_name.entry(topic.name).or_default().push(topic);
     }
     let mut wanted = Vec::new();
-    let mut refused: Vec<Option<Fate>> = Vec::with_capacity(by_name.len());
+    let mut refused: Vec<Option<EntryResult>> = Vec::with_capacity(by_name.len());
     for topics in by_name.values() {
         let charged = match topics[..] {
             [topic] => admit(&request, &image, topic).await.map(|()| topic),
@@ -46,7 +46,7 @@ pub(crate) async fn handle(request: Request<'_>) -> Handled {
         let created = || created.next().unwrap_or((ErrorCode::REQUEST_TIMED_OUT, None));
         refused.unwrap_or_else(created)
     });
-    let fates: Vec<Fate> = fates.collect();
+    let fates: Vec<EntryResult> = fates.collect();
     let results = by_name.keys().zip(&fates).map(|(&name, (error_code, text))| {
         let (error_code, error_message) = (*error_code, text.as_deref());
         if mode == Mode::Carry {
@@ -81,7 +81,7 @@ async fn admit(
 }
 
 /// What becomes of the wishes, in their order; nothing where the controller cannot decide.
-async fn create(request: &Request<'_>, mode: Mode, wanted: Vec<NewPartitions>) -> Vec<Fate> {
+async fn create(request: &Request<'_>, mode: Mode, wanted: Vec<NewPartitions>) -> Vec<EntryResult> {
     if wanted.is_empty() {
         return Vec::new();
     }

@@ -27,7 +27,7 @@ use crate::topic_creation::Wish;
 const THROTTLED_FROM: i16 = 6;
 
 /// What one topic of the request becomes.
-enum Fate {
+enum EntryResult {
     Refused(ErrorCode, String),
     Created(CreatedTopic, Vec<Entry>),
 }
@@ -35,7 +35,7 @@ enum Fate {
 pub(crate) async fn handle(request: Request<'_>) -> Handled {
     let message: CreateTopicsRequest = request.decode()?;
     let mode = if message.validate_only { Mode::Validate } else { Mode::Carry };
-    let mut fates: Vec<Option<Fate>> = Vec::with_capacity(message.topics.len());
+    let mut fates: Vec<Option<EntryResult>> = Vec::with_capacity(message.topics.len());
     let mut wishes = Vec::new();
     let settings = request.node.settings(&request.node.image());
     let mut times_named = BTreeMap::new();
@@ -56,7 +56,7 @@ pub(crate) async fn handle(request: Request<'_>) -> Handled {
                 wishes.push(wish);
                 fates.push(None);
             }
-            Err((code, text)) => fates.push(Some(Fate::Refused(code, text))),
+            Err((code, text)) => fates.push(Some(EntryResult::Refused(code, text))),
         }
     }
     let created = create(&request, wishes, mode).await;
@@ -98,9 +98,9 @@ pub(crate) async fn ensure(
     let mut outcome = Ok(());
     for ((topic, wish), fate) in topics.iter().zip(wishes).zip(fates) {
         let admitted = match fate {
-            Fate::Refused(ErrorCode::TOPIC_ALREADY_EXISTS, _) => continue,
-            Fate::Refused(code, text) => Err((code, text)),
-            Fate::Created(..) => {
+            EntryResult::Refused(ErrorCode::TOPIC_ALREADY_EXISTS, _) => continue,
+            EntryResult::Refused(code, text) => Err((code, text)),
+            EntryResult::Created(..) => {
                 request.caller.charge_mutation(wish.partition_count as usize, 0).await
             }
         };
@@ -238,7 +238,7 @@ fn assignment(
 }
 
 /// What becomes of the wishes, in their order.
-async fn create(request: &Request<'_>, wishes: Vec<Wish>, mode: Mode) -> Vec<Fate> {
+async fn create(request: &Request<'_>, wishes: Vec<Wish>, mode: Mode) -> Vec<EntryResult> {
     if wishes.is_empty() {
         return Vec::new();
     }
@@ -249,7 +249,7 @@ async fn create(request: &Request<'_>, wishes: Vec<Wish>, mode: Mode) -> Vec<Fat
         .map(|wish| configs::topic_entries(&settings, node.config(), &wish.configs))
         .collect();
     let Ok(Outcome::TopicsCreated(results)) = node.create_topics(wishes, mode).await else {
-        let unavailable = |_| Fate::Refused(ErrorCode::REQUEST_TIMED_OUT, String::new());
+        let unavailable = |_| EntryResult::Refused(ErrorCode::REQUEST_TIMED_OUT, String::new());
         return configs.into_iter().map(unavailable).collect();
     };
     let image = node.image();
@@ -257,26 +257,26 @@ async fn create(request: &Request<'_>, wishes: Vec<Wish>, mode: Mode) -> Vec<Fat
         Ok(created) => {
             let replicas = Some(created.replication_factor.unsigned_abs().into());
             replication_defaults::show(&mut configs, (node.config(), &image), replicas);
-            Fate::Created(created, configs)
+            EntryResult::Created(created, configs)
         }
         Err(error) => refused(&error),
     });
     fates.collect()
 }
 
-fn refused(error: &CommandError) -> Fate {
-    Fate::Refused(errors::of_command(error), error.to_string())
+fn refused(error: &CommandError) -> EntryResult {
+    EntryResult::Refused(errors::of_command(error), error.to_string())
 }
 
-fn result<'a>(name: &'a str, fate: &'a Option<Fate>) -> CreatableTopicResult<'a> {
+fn result<'a>(name: &'a str, fate: &'a Option<EntryResult>) -> CreatableTopicResult<'a> {
     match fate.as_ref().expect("every topic has its fate") {
-        Fate::Refused(error_code, text) => CreatableTopicResult {
+        EntryResult::Refused(error_code, text) => CreatableTopicResult {
             name,
             error_code: *error_code,
             error_message: Some(text),
             ..Default::default()
         },
-        Fate::Created(created, configs) => CreatableTopicResult {
+        EntryResult::Created(created, configs) => CreatableTopicResult {
             name,
             topic_id: Uuid(created.id.0),
             error_message: None,

@@ -25,13 +25,13 @@ const THROTTLED_FROM: i16 = 5;
 
 const UNDECIDED: &str = "timed out waiting for the controller";
 
-type Fate = Result<TopicId, (ErrorCode, String)>;
+type EntryResult = Result<TopicId, (ErrorCode, String)>;
 
 /// A topic as the request names it, and what becomes of it.
 struct Asked {
     name: Option<String>,
     id: Uuid,
-    fate: Fate,
+    fate: EntryResult,
 }
 
 impl Asked {
@@ -99,7 +99,7 @@ pub(crate) async fn handle(request: Request<'_>) -> Handled {
     request.answer(&DeleteTopicsResponse { responses: responses.collect(), ..Default::default() })
 }
 
-fn refuse(code: ErrorCode, text: &str) -> Fate {
+fn refuse(code: ErrorCode, text: &str) -> EntryResult {
     Err((code, text.to_owned()))
 }
 

@@ -15,7 +15,7 @@ use ringlane_wire::messages::elect_leaders::{
 use ringlane_wire::messages::{ElectLeadersRequest, ElectLeadersResponse};
 use serde_json::json;
 
-use crate::errors::{self, Fate};
+use crate::errors::{self, EntryResult};
 use crate::node::{Mode, Node};
 use crate::request::{Handled, Request};
 
@@ -128,7 +128,7 @@ fn in_need(topic: &Topic, unclean: bool) -> Ballot<'_> {
 }
 
 /// Returns what becomes of each partition, in order.
-async fn elect(request: &Request<'_>, unclean: bool, ballots: &[Ballot<'_>]) -> Vec<Fate> {
+async fn elect(request: &Request<'_>, unclean: bool, ballots: &[Ballot<'_>]) -> Vec<EntryResult> {
     let asked = ballots.iter().flat_map(|ballot| &ballot.partitions).map(|(_, identity)| identity);
     let partitions: Vec<PartitionId> = asked.clone().flatten().copied().collect();
     if unclean {

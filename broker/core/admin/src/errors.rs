@@ -41,10 +41,10 @@ pub fn of_command(error: &CommandError) -> ErrorCode {
 }
 
 /// What a client is told of one item of its request.
-pub type Fate = (ErrorCode, Option<String>);
+pub type EntryResult = (ErrorCode, Option<String>);
 
 /// Returns what became of one item of a command.
-pub fn fate(result: &Result<(), CommandError>) -> Fate {
+pub fn fate(result: &Result<(), CommandError>) -> EntryResult {
     match result {
         Ok(()) => (ErrorCode::NONE, None),
         Err(error) => (of_command(error), Some(error.to_string())),

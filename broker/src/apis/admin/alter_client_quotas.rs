@@ -22,7 +22,7 @@ use crate::security::sasl::users;
 /// An entity as the request names it: types and names, `None` for the default.
 type Named<'a> = BTreeMap<&'a str, Option<&'a str>>;
 
-type Fate = Result<(), (ErrorCode, String)>;
+type EntryResult = Result<(), (ErrorCode, String)>;
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: AlterClientQuotasRequest = request.decode()?;
@@ -50,7 +50,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
 async fn alter<'a>(
     request: &Request,
     message: &AlterClientQuotasRequest<'a>,
-) -> SortedMap<Named<'a>, Fate> {
+) -> SortedMap<Named<'a>, EntryResult> {
     let (mut seen, mut checked) = (SortedSet::new(), Vec::new());
     let (mut settings, mut records) = (Vec::new(), Vec::new());
     for entry in &message.entries {
@@ -93,7 +93,7 @@ fn check_names(request: &Request, named: &Named, entry: &EntryData) -> Result<()
     name(CLIENT_ID).map_or(Ok(()), matching::check_name)
 }
 
-fn audit(request: &Request, entry: &EntryData, result: &Fate) {
+fn audit(request: &Request, entry: &EntryData, result: &EntryResult) {
     let code = result.as_ref().err().map_or(ErrorCode::NONE, |(code, _)| *code);
     let part = |part: &EntityData| json!({ "type": part.entity_type, "name": part.entity_name });
     let quota = |op: &OpData| json!({ "name": op.key, "value": (!op.remove).then_some(op.value) });
@@ -103,7 +103,7 @@ fn audit(request: &Request, entry: &EntryData, result: &Fate) {
     });
 }
 
-async fn store(request: &Request, changes: Vec<ConfigChange>) -> Fate {
+async fn store(request: &Request, changes: Vec<ConfigChange>) -> EntryResult {
     if changes.is_empty() {
         return Ok(());
     }

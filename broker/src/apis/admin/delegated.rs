@@ -13,7 +13,9 @@ use ringlane_reactor::{LocalFuture, Notified, Part, Reactor};
 use ringlane_wire::ErrorCode;
 use serde_json::Value;
 
-use crate::apis::{Answer, Handled, Refusal, Request, Started, metadata_records, topics};
+use crate::apis::{
+    Handled, ProtocolError, Request, ResponseAction, Started, metadata_records, topics,
+};
 use crate::cluster::topic_creation::{self, Wish};
 use crate::cluster::{self, ControllerUnavailable, Mode, nodes};
 use crate::{registry, tiering};
@@ -21,11 +23,11 @@ use crate::{registry, tiering};
 pub(crate) async fn handle(request: Request) -> Handled {
     let handled = ringlane_admin::handle(request.key, lend(&request)).await;
     let Response { parts, errors, throttle_time_ms } = handled.map_err(|error| match error {
-        Malformed::Request(error) => Refusal::from(error),
-        Malformed::Response(error) => Refusal::from(error),
+        Malformed::Request(error) => ProtocolError::from(error),
+        Malformed::Response(error) => ProtocolError::from(error),
     })?;
     request.count_response(&errors, throttle_time_ms);
-    Ok(Started::Done(Answer::Send(parts.into_iter().map(Part::from).collect())))
+    Ok(Started::Done(ResponseAction::Send(parts.into_iter().map(Part::from).collect())))
 }
 
 /// Returns `request` as that crate's handlers see it.

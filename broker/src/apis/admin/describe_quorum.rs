@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use ringlane_acl::{Operation, Resource};
-use ringlane_client::Answer;
+use ringlane_client::ResponseFrame;
 use ringlane_controller::{BrokerId, MemberContact, QuorumDescription, QuorumState, Voter};
 use ringlane_wire::messages::describe_quorum::response::{
     Listener, Node, PartitionData, ReplicaState, TopicData,
@@ -82,7 +82,7 @@ async fn ask_active(
     request: &Request,
     message: &DescribeQuorumRequest<'_>,
     state: &QuorumState,
-) -> Option<Answer> {
+) -> Option<ResponseFrame> {
     let shard = &request.shard;
     let active = state.active.filter(|active| *active != shard.broker())?;
     let mut endpoints = state.members.iter().flat_map(|voter| &voter.member.endpoints);

@@ -11,7 +11,7 @@ use ringlane_wire::messages::update_features::{FeatureUpdateKey, UpdatableFeatur
 use ringlane_wire::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 use serde_json::json;
 
-use crate::apis::errors::{self, Fate};
+use crate::apis::errors::{self, EntryResult};
 use crate::apis::{Handled, Request};
 use crate::cluster::{self, features};
 use crate::shard::{CONTROLLER_SHARD, Shard};
@@ -44,7 +44,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
     })
 }
 
-async fn update(request: &Request, message: &UpdateFeaturesRequest<'_>) -> Fate {
+async fn update(request: &Request, message: &UpdateFeaturesRequest<'_>) -> EntryResult {
     if let Err(error_code) = request.require(Operation::Alter, Resource::CLUSTER) {
         return (error_code, Some(error_code.message().to_owned()));
     }

@@ -5,7 +5,7 @@ use ringlane_wire::messages::metadata::{
     MetadataResponse, MetadataResponseBroker, MetadataResponseTopic,
 };
 
-use crate::apis::{Answer, Handled, Request, Started};
+use crate::apis::{Handled, Request, ResponseAction, Started};
 
 /// A response with fewer partitions is not worth the trip to another thread.
 const PARTITIONS_MIN: usize = 5_000;
@@ -29,7 +29,7 @@ pub(super) async fn respond(request: &Request, response: MetadataResponse<'_>) -
     };
     let (parts, errors) = reactor.offload(true, encode).await?;
     request.count_response(&errors, pause_ms);
-    Ok(Started::Done(Answer::Send(parts.into_iter().map(Into::into).collect())))
+    Ok(Started::Done(ResponseAction::Send(parts.into_iter().map(Into::into).collect())))
 }
 
 /// A response beside copies of the strings that it borrowed from the image and the request.

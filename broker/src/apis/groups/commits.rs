@@ -4,7 +4,7 @@
 use ringlane_acl::{Operation, Resource};
 use ringlane_batch::{PartitionIndex, TopicId};
 use ringlane_controller::ClusterImage;
-use ringlane_coordinator::group::{Answer, CommitPartition, CommitRequest, Effects, Groups};
+use ringlane_coordinator::group::{CommitPartition, CommitRequest, Effects, Groups, Response};
 use ringlane_wire::{ErrorCode, Uuid};
 
 use super::resolved::{Mismatch, Resolved};
@@ -129,14 +129,14 @@ pub(super) fn validate_member(
 /// Returns the code of each valid commit: its error from [`Topics::remove_deleted`], or its result.
 pub(super) fn codes(
     deleted: Vec<Option<ErrorCode>>,
-    response: Option<Answer>,
+    response: Option<Response>,
 ) -> Result<Vec<ErrorCode>, ErrorCode> {
     match response.ok_or(ErrorCode::NOT_COORDINATOR)? {
-        Answer::Commit(_, Ok(outcomes)) => Ok(merge(
+        Response::Commit(_, Ok(outcomes)) => Ok(merge(
             deleted,
             outcomes.iter().map(|outcome| groups::code_of(outcome.error)).collect(),
         )),
-        Answer::Commit(_, Err(error)) => Err(groups::code(error)),
+        Response::Commit(_, Err(error)) => Err(groups::code(error)),
         _ => Err(ErrorCode::UNKNOWN_SERVER_ERROR),
     }
 }

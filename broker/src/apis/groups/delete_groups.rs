@@ -1,7 +1,7 @@
 //! DeleteGroups (KIP-229): groups without members, with their offsets.
 
 use ringlane_acl::{Operation, Resource};
-use ringlane_coordinator::group::Answer;
+use ringlane_coordinator::group::Response;
 use ringlane_sorted::SortedSet;
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::delete_groups::{
@@ -40,8 +40,8 @@ async fn delete(request: &Request, group_id: &str) -> ErrorCode {
         groups.delete(token, &name, now)
     });
     match answer.await {
-        Ok(Answer::Delete(_, Ok(()))) => ErrorCode::NONE,
-        Ok(Answer::Delete(_, Err(error))) => groups::code(error),
+        Ok(Response::Delete(_, Ok(()))) => ErrorCode::NONE,
+        Ok(Response::Delete(_, Err(error))) => groups::code(error),
         Ok(_) => ErrorCode::UNKNOWN_SERVER_ERROR,
         Err(error_code) => error_code,
     }

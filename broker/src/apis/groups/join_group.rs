@@ -2,7 +2,7 @@
 
 use ringlane_acl::{Operation, Resource};
 use ringlane_coordinator::group::{
-    Answer, JoinRequest, Joined, Protocol, RequestToken, new_member_id,
+    JoinRequest, Joined, Protocol, RequestToken, Response, new_member_id,
 };
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::join_group::{
@@ -29,8 +29,8 @@ pub(crate) async fn handle(request: Request) -> Handled {
             groups.join(&JoinRequest { token, ..asked }, now)
         });
         match answer.await {
-            Ok(Answer::Join(_, Ok(joined))) => request.answer_later(&response(&request, &joined)),
-            Ok(Answer::Join(_, Err(refused))) => {
+            Ok(Response::Join(_, Ok(joined))) => request.answer_later(&response(&request, &joined)),
+            Ok(Response::Join(_, Err(refused))) => {
                 refuse(&request, groups::code(refused.error), &refused.member_id)
             }
             Ok(_) => refuse(&request, ErrorCode::UNKNOWN_SERVER_ERROR, ""),
@@ -85,7 +85,11 @@ fn response<'a>(request: &Request, joined: &'a Joined) -> JoinGroupResponse<'a> 
     }
 }
 
-fn refuse(request: &Request, error_code: ErrorCode, member_id: &str) -> crate::apis::Answer {
+fn refuse(
+    request: &Request,
+    error_code: ErrorCode,
+    member_id: &str,
+) -> crate::apis::ResponseAction {
     let protocol_name = protocol_name(request.version, None);
     request.answer_later(&JoinGroupResponse {
         error_code,

@@ -26,7 +26,7 @@ pub(super) mod txn_offset_commit;
 use std::rc::Rc;
 
 use ringlane_coordinator::group::{
-    Answer, Effects, Error, GroupError, Groups, MemberIdentity, Now, RequestToken, Written,
+    Effects, Error, GroupError, Groups, MemberIdentity, Now, RequestToken, Response, Written,
 };
 use ringlane_wire::ErrorCode;
 
@@ -78,7 +78,7 @@ pub(super) async fn ask(
     shard: &Rc<Shard>,
     group_id: &str,
     act: impl FnOnce(&mut Groups, RequestToken, Now) -> Effects + Send + 'static,
-) -> Result<Answer, ErrorCode> {
+) -> Result<Response, ErrorCode> {
     coordinators::ask(shard, of, group_id, act, ()).await
 }
 
@@ -120,11 +120,11 @@ async fn write_or_cancel<T: Send + 'static>(
         });
         async move {
             let error = match committed?.await {
-                Some(Answer::Commit(_, Err(GroupError::UnknownServerError))) => {
+                Some(Response::Commit(_, Err(GroupError::UnknownServerError))) => {
                     let message = "The change exceeds max.message.bytes of __consumer_offsets.";
                     Error::new(ErrorCode::UNKNOWN_SERVER_ERROR, message)
                 }
-                Some(Answer::Commit(_, Err(error))) => code(error).into(),
+                Some(Response::Commit(_, Err(error))) => code(error).into(),
                 Some(_) => return result.ok_or(ErrorCode::NOT_COORDINATOR),
                 None => ErrorCode::NOT_COORDINATOR.into(),
             };

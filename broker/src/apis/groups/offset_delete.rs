@@ -2,7 +2,7 @@
 
 use ringlane_acl::{Operation, Resource};
 use ringlane_batch::PartitionIndex;
-use ringlane_coordinator::group::Answer;
+use ringlane_coordinator::group::Response;
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::offset_delete::{
     OffsetDeleteRequest, OffsetDeleteResponse, OffsetDeleteResponsePartition,
@@ -71,10 +71,10 @@ async fn delete(
         groups.delete_offsets(token, &name, &partitions)
     });
     match answer.await? {
-        Answer::DeleteOffsets(_, Ok(outcomes)) => {
+        Response::DeleteOffsets(_, Ok(outcomes)) => {
             Ok(outcomes.into_iter().map(groups::code_of).collect())
         }
-        Answer::DeleteOffsets(_, Err(error)) => Err(groups::code(error)),
+        Response::DeleteOffsets(_, Err(error)) => Err(groups::code(error)),
         _ => Err(ErrorCode::UNKNOWN_SERVER_ERROR),
     }
 }

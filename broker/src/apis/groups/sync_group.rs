@@ -1,7 +1,7 @@
 //! SyncGroup (KIP-345, KIP-559): the leader brings the assignment, everyone gets their part.
 
 use ringlane_acl::{Operation, Resource};
-use ringlane_coordinator::group::{Answer, Generation, RequestToken, SyncRequest};
+use ringlane_coordinator::group::{Generation, RequestToken, Response, SyncRequest};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::sync_group::{SyncGroupRequest, SyncGroupResponse};
 
@@ -29,13 +29,15 @@ pub(crate) async fn handle(request: Request) -> Handled {
             groups.sync(&SyncRequest { token, ..asked }, now)
         });
         match answer.await {
-            Ok(Answer::Sync(_, Ok(synced))) => request.answer_later(&SyncGroupResponse {
+            Ok(Response::Sync(_, Ok(synced))) => request.answer_later(&SyncGroupResponse {
                 protocol_type: synced.protocol_type.as_deref(),
                 protocol_name: synced.protocol_name.as_deref(),
                 assignment: &synced.assignment,
                 ..Default::default()
             }),
-            Ok(Answer::Sync(_, Err(error))) => request.answer_later(&refusal(groups::code(error))),
+            Ok(Response::Sync(_, Err(error))) => {
+                request.answer_later(&refusal(groups::code(error)))
+            }
             Ok(_) => request.answer_later(&refusal(ErrorCode::UNKNOWN_SERVER_ERROR)),
             Err(error_code) => request.answer_later(&refusal(error_code)),
         }

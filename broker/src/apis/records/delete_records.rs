@@ -48,7 +48,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
     Ok(Started::Waiting(Box::pin(async move {
         let slots = gather.results().await;
         let Ok(message) = request.decode::<DeleteRecordsRequest>() else {
-            return crate::apis::Answer::Close(
+            return crate::apis::ResponseAction::Close(
                 "internal error: the request could not be decoded a second time".into(),
             );
         };

@@ -26,7 +26,7 @@ const FIELD_BYTES_MAX: usize = 1024;
 const USERS_PER_COMMAND: usize = 200;
 const REVOCATIONS_PER_COMMAND: usize = 1000;
 
-type Refusal = (ErrorCode, Option<&'static str>);
+type AlterationError = (ErrorCode, Option<&'static str>);
 
 /// A change of one credential.
 struct Alteration<'a> {
@@ -140,8 +140,8 @@ fn plan(
     image: &ClusterImage,
     user: &str,
     alterations: &[Alteration<'_>],
-) -> Result<Vec<RecordChange>, Refusal> {
-    const UNKNOWN: Refusal =
+) -> Result<Vec<RecordChange>, AlterationError> {
+    const UNKNOWN: AlterationError =
         (ErrorCode::UNSUPPORTED_SASL_MECHANISM, Some("Unknown SCRAM mechanism"));
     if user.is_empty() {
         return Err(unacceptable("Username must not be empty"));
@@ -188,7 +188,7 @@ fn protect_own_login(
     request: &Request,
     user: &str,
     alterations: &[Alteration<'_>],
-) -> Result<(), Refusal> {
+) -> Result<(), AlterationError> {
     const MESSAGE: &str = "The nodes log in to each other as this user. Give them another login \
                            in sasl.jaas.config first.";
     let deletions = alterations.iter().filter(|one| one.upsertion.is_none());
@@ -199,7 +199,10 @@ fn protect_own_login(
     }
 }
 
-fn credential(hash: Hash, upsertion: &ScramCredentialUpsertion<'_>) -> Result<Credential, Refusal> {
+fn credential(
+    hash: Hash,
+    upsertion: &ScramCredentialUpsertion<'_>,
+) -> Result<Credential, AlterationError> {
     let iterations = upsertion.iterations.cast_unsigned();
     if upsertion.iterations < ITERATIONS_MIN.cast_signed() {
         return Err(unacceptable("Too few iterations: the minimum is 4096"));
@@ -214,7 +217,7 @@ fn credential(hash: Hash, upsertion: &ScramCredentialUpsertion<'_>) -> Result<Cr
     Ok(Credential::new(hash, upsertion.salted_password, upsertion.salt, iterations))
 }
 
-fn unacceptable(message: &'static str) -> Refusal {
+fn unacceptable(message: &'static str) -> AlterationError {
     (ErrorCode::UNACCEPTABLE_CREDENTIAL, Some(message))
 }
 

@@ -31,7 +31,7 @@ const MOVE_PAUSE: Duration = Duration::from_millis(10);
 pub(super) type Outcome = (ErrorCode, Option<&'static str>);
 
 /// The message for INVALID_RECORD_STATE, if that is the result.
-type Refusal = Option<&'static str>;
+type AcknowledgementError = Option<&'static str>;
 
 /// The acknowledgements of a request, by partition.
 #[derive(Default)]
@@ -43,7 +43,7 @@ pub(super) struct Parsed {
 /// Acknowledgements that are applied, and on their way to the coordinator.
 pub(super) struct Applied {
     keys: Vec<PartitionKey>,
-    results: Gather<Refusal>,
+    results: Gather<AcknowledgementError>,
 }
 
 impl Parsed {
@@ -101,7 +101,7 @@ async fn apply_one(
     by: &SessionKey,
     key: PartitionKey,
     all: &Acknowledgements,
-) -> PartitionResult<Refusal> {
+) -> PartitionResult<AcknowledgementError> {
     match apply_if_led(shard, by, key, all).await {
         Some(result) => result,
         None => Box::pin(follow_move(shard, by, key, all)).await,
@@ -114,7 +114,7 @@ async fn follow_move(
     by: &SessionKey,
     key: PartitionKey,
     all: &Acknowledgements,
-) -> PartitionResult<Refusal> {
+) -> PartitionResult<AcknowledgementError> {
     let deadline = shard.reactor.now() + MOVE_WAIT;
     while shard.reactor.now() < deadline && !shard.cluster.isolation.is_isolated() {
         let image = shard.image.current();
@@ -138,7 +138,7 @@ async fn apply_if_led(
     (group, member): &SessionKey,
     key: PartitionKey,
     all: &Acknowledgements,
-) -> Option<PartitionResult<Refusal>> {
+) -> Option<PartitionResult<AcknowledgementError>> {
     match topics::led(shard, key, LeaderEpoch::NONE.0) {
         Err(ErrorCode::NOT_LEADER_OR_FOLLOWER) => return None,
         Err(error) => return Some(Err(error)),

@@ -8,7 +8,7 @@ use ringlane_wire::messages::initialize_share_group_state::{
 };
 
 use super::state::{self, Results};
-use crate::apis::{Answer, Handled, Request};
+use crate::apis::{Handled, Request, ResponseAction};
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: InitializeShareGroupStateRequest = request.decode()?;
@@ -26,7 +26,7 @@ fn operation(it: &PartitionData) -> Option<Operation> {
     })
 }
 
-fn respond(request: &Request, results: Results) -> Answer {
+fn respond(request: &Request, results: Results) -> ResponseAction {
     let results =
         results.into_iter().map(|(topic_id, partitions)| {
             let partitions = partitions.into_iter().map(|(partition, error_code, _)| {

@@ -7,7 +7,7 @@ use ringlane_wire::messages::read_share_group_state_summary::{
 };
 
 use super::state::{self, Results};
-use crate::apis::{Answer, Handled, Request};
+use crate::apis::{Handled, Request, ResponseAction};
 
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: ReadShareGroupStateSummaryRequest = request.decode()?;
@@ -19,7 +19,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
     state::serve(message.group_id.into(), topics.collect(), request, respond).await
 }
 
-fn respond(request: &Request, results: Results) -> Answer {
+fn respond(request: &Request, results: Results) -> ResponseAction {
     let results = results.into_iter().map(|(topic_id, partitions)| {
         let partitions =
             partitions.into_iter().map(|(partition, error_code, state)| PartitionResult {

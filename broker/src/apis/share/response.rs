@@ -8,7 +8,7 @@ use ringlane_wire::{ErrorCode, Uuid};
 
 use super::acknowledgements::Outcome;
 use crate::apis::spans::{self, Spans};
-use crate::apis::{Answer, Request, traffic};
+use crate::apis::{Request, ResponseAction, traffic};
 use crate::cluster::nodes::{Hint, Hints};
 use crate::partition::{Batches, PartitionKey};
 
@@ -23,7 +23,7 @@ pub(super) struct FetchedPartition {
     pub(super) acquired: Vec<Acquired>,
 }
 
-pub(super) fn fetched(request: &Request, lock_ms: i32, partitions: Fetched) -> Answer {
+pub(super) fn fetched(request: &Request, lock_ms: i32, partitions: Fetched) -> ResponseAction {
     let image = request.shard.image.current();
     let (mut hints, mut spans) = (hints(request, &image), Spans::default());
     let partitions = partitions.into_iter().map(|(key, result)| {
@@ -85,7 +85,7 @@ pub(super) fn acknowledged(
     request: &Request,
     lock_ms: i32,
     outcomes: impl Iterator<Item = (PartitionKey, Outcome)>,
-) -> Answer {
+) -> ResponseAction {
     use acknowledge::{LeaderIdAndEpoch, PartitionData, ShareAcknowledgeTopicResponse as Topic};
     let image = request.shard.image.current();
     let mut hints = hints(request, &image);

@@ -17,7 +17,7 @@ use super::queues::{self, Visit};
 use super::response::{self, Fetched};
 use super::session;
 use crate::apis::peer::Stage;
-use crate::apis::{Answer, Handled, Request, Started, spans, topics};
+use crate::apis::{Handled, Request, ResponseAction, Started, spans, topics};
 use crate::partition::{Batches, PartitionKey};
 use crate::quota::QuotaKind;
 use crate::shard::Shard;
@@ -159,7 +159,7 @@ impl Fetch {
         }
     }
 
-    async fn run(mut self, request: Request, applied: Applied) -> Answer {
+    async fn run(mut self, request: Request, applied: Applied) -> ResponseAction {
         if !self.demand.is_met() && !self.session.partitions.is_empty() {
             self.fill(&request).await;
         }

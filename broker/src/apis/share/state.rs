@@ -8,7 +8,7 @@ use ringlane_batch::{PartitionIndex, TopicId};
 use ringlane_share::state::{Operation, State, StateKey};
 use ringlane_wire::{ErrorCode, Uuid};
 
-use crate::apis::{Answer, Handled, Request, Started};
+use crate::apis::{Handled, Request, ResponseAction, Started};
 use crate::cluster::features;
 use crate::shard::Reply;
 use crate::share::persister;
@@ -24,7 +24,7 @@ pub(super) async fn serve(
     group: Arc<str>,
     operations: Operations,
     request: Request,
-    respond: fn(&Request, Results) -> Answer,
+    respond: fn(&Request, Results) -> ResponseAction,
 ) -> Handled {
     let allowed = request.require(ClusterAction, Resource::CLUSTER);
     let allowed = allowed.and_then(|()| features::require_share_groups(&request.shard));

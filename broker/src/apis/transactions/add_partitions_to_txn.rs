@@ -28,7 +28,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
         (request.shard.reactor.clone(), request.version >= BROKERS_FROM);
     let work = async move {
         let Ok(message) = request.decode::<AddPartitionsToTxnRequest<'_>>() else {
-            return crate::apis::Answer::Close(
+            return crate::apis::ResponseAction::Close(
                 "internal error: the request could not be decoded a second time".into(),
             );
         };

@@ -4,7 +4,7 @@
 use ringlane_acl::{Operation, Resource};
 use ringlane_coordinator::group::{Producer, RequestToken};
 use ringlane_coordinator::transaction::{
-    Answer, EndRequest, TransactionResult, TransactionVersion, Transactions,
+    EndRequest, Response, TransactionResult, TransactionVersion, Transactions,
 };
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
@@ -64,7 +64,7 @@ async fn end(request: &Request, message: &EndTxnRequest<'_>) -> Result<Producer,
         transactions.end(EndRequest { token, ..wanted }, now)
     };
     match transactions::ask(&request.shard, message.transactional_id, act).await? {
-        Answer::End(_, result) => result.map_err(transactions::code),
+        Response::End(_, result) => result.map_err(transactions::code),
         _ => Err(ErrorCode::UNKNOWN_SERVER_ERROR),
     }
 }

@@ -3,7 +3,7 @@
 
 use ringlane_acl::{Operation, Resource};
 use ringlane_coordinator::group::{Producer, RequestToken};
-use ringlane_coordinator::transaction::{Answer, InitRequest, Transactions};
+use ringlane_coordinator::transaction::{InitRequest, Response, Transactions};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 
@@ -64,7 +64,7 @@ async fn initialize(
         transactions.init(InitRequest { token, ..wanted }, now)
     };
     match transactions::ask(&request.shard, transactional_id, act).await? {
-        Answer::Init(_, result) => result.map_err(transactions::code),
+        Response::Init(_, result) => result.map_err(transactions::code),
         _ => Err(ErrorCode::UNKNOWN_SERVER_ERROR),
     }
 }

@@ -17,7 +17,7 @@ use std::rc::Rc;
 use ringlane_batch::{ProducerEpoch, ProducerId};
 use ringlane_coordinator::group::{Now, Producer, RequestToken};
 use ringlane_coordinator::transaction::{
-    AddRequest, Answer, Effects, Partitions, TransactionError, Transactions,
+    AddRequest, Effects, Partitions, Response, TransactionError, Transactions,
 };
 use ringlane_wire::ErrorCode;
 
@@ -70,14 +70,14 @@ fn is_state_conflict(error: TransactionError) -> bool {
 }
 
 /// Returns whether a response would do harm if it came from outdated state.
-fn needs_latest_state(response: &Answer) -> bool {
+fn needs_latest_state(response: &Response) -> bool {
     match *response {
         // Before KIP-890, the commit of a later transaction looks like a retry of the last one.
-        Answer::End(_, Ok(_)) => true,
-        Answer::Init(_, Ok(_)) | Answer::Add(_, Ok(())) => false,
-        Answer::Init(_, Err(error)) | Answer::Add(_, Err(error)) | Answer::End(_, Err(error)) => {
-            is_state_conflict(error)
-        }
+        Response::End(_, Ok(_)) => true,
+        Response::Init(_, Ok(_)) | Response::Add(_, Ok(())) => false,
+        Response::Init(_, Err(error))
+        | Response::Add(_, Err(error))
+        | Response::End(_, Err(error)) => is_state_conflict(error),
     }
 }
 
@@ -87,7 +87,7 @@ pub(super) async fn ask(
     shard: &Rc<Shard>,
     id: &str,
     act: impl FnOnce(&mut Transactions, RequestToken, Now) -> Effects + Send + 'static,
-) -> Result<Answer, ErrorCode> {
+) -> Result<Response, ErrorCode> {
     let job = move |shard: &Rc<Shard>, coordinator: Rc<Coordinator<Transactions>>| {
         let (shard, mut is_immediate) = (shard.clone(), false);
         let asked = coordinator.ask(|transactions, token, now| {
@@ -113,7 +113,7 @@ pub(super) async fn add(shard: &Rc<Shard>, request: AddRequest) -> Result<(), Er
         transactions.add(AddRequest { token, ..request }, now)
     };
     match ask(shard, &id, act).await? {
-        Answer::Add(_, result) => result.map_err(code),
+        Response::Add(_, result) => result.map_err(code),
         _ => Err(ErrorCode::UNKNOWN_SERVER_ERROR),
     }
 }

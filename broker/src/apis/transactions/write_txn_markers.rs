@@ -11,7 +11,7 @@ use ringlane_wire::messages::write_txn_markers::{
 };
 use serde_json::json;
 
-use crate::apis::{Answer, Handled, Request, Started, transactions};
+use crate::apis::{Handled, Request, ResponseAction, Started, transactions};
 use crate::markers::{self, Marker};
 
 /// The client id of the inter-broker client.
@@ -42,7 +42,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
             codes.push(reply.await);
         }
         let Ok(message) = request.decode::<WriteTxnMarkersRequest<'_>>() else {
-            return Answer::Close(
+            return ResponseAction::Close(
                 "internal error: the request could not be decoded a second time".into(),
             );
         };

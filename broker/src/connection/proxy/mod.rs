@@ -19,7 +19,7 @@ use tracing::{debug, info};
 
 use super::admission::{LOGIN_TIMEOUT, LoginLimits};
 use super::limits::{self, Route, Ticket};
-use crate::quota::connection_limits::Refusal;
+use crate::quota::connection_limits::LimitReached;
 use crate::shard::Shard;
 
 /// A shard may accept a whole backlog from each of its sockets before it reads a header.
@@ -55,7 +55,7 @@ pub(super) async fn admit(
 ) -> Option<(Ticket, Box<Proxied>)> {
     let proxy = socket.peer();
     if is_from_reserve {
-        limits::report(shard, proxy, &Refusal::Descriptors);
+        limits::report(shard, proxy, &LimitReached::Descriptors);
         return None;
     }
     let header = await_header(shard, socket, listener).await;

@@ -1,7 +1,7 @@
 //! Reads committed records from another replica, leader or not, as a consumer does (KIP-392).
 
 use ringlane_batch::{Offset, batches};
-use ringlane_client::Answer;
+use ringlane_client::ResponseFrame;
 use ringlane_controller::BrokerId;
 use ringlane_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use ringlane_wire::messages::list_offsets::{
@@ -70,7 +70,7 @@ impl Peer<'_> {
         (found.error_code == ErrorCode::NONE).then_some(Offset(found.high_watermark))
     }
 
-    async fn send_fetch(&self, from: Offset, max_bytes: i32) -> Option<Answer> {
+    async fn send_fetch(&self, from: Offset, max_bytes: i32) -> Option<ResponseFrame> {
         let partitions = vec![FetchPartition {
             partition: self.key.1.0,
             fetch_offset: from.0,
@@ -102,7 +102,7 @@ impl Peer<'_> {
         (found.error_code == ErrorCode::NONE).then_some(Offset(found.offset))
     }
 
-    async fn call(&self, version: i16, request: &impl Request) -> Option<Answer> {
+    async fn call(&self, version: i16, request: &impl Request) -> Option<ResponseFrame> {
         let image = self.shard.image.current();
         let endpoint = peers::endpoint(&image, &self.shard.config, self.broker, None)?;
         self.client.call(self.shard, self.broker, endpoint, version, request).await.ok()

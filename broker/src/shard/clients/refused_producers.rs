@@ -38,7 +38,7 @@ pub(crate) enum Predecessor {
 }
 
 /// The last batches of a producer that were refused.
-struct Refusal {
+struct RejectedBatch {
     /// While leadership is elsewhere, batches are refused before they reach this table.
     epochs: (LeaderEpoch, ProducerEpoch),
     /// Where the producer last went back to.
@@ -50,7 +50,7 @@ struct Refusal {
 /// The producers of one shard whose last batch for a partition was refused.
 #[derive(Default)]
 pub(crate) struct RefusedProducers {
-    refusals: RefCell<SortedMap<(PartitionKey, ProducerId), Refusal>>,
+    refusals: RefCell<SortedMap<(PartitionKey, ProducerId), RejectedBatch>>,
     /// Until then, batches may follow others of which the table knows nothing.
     incomplete_until: Cell<Instant>,
     next_sweep: Cell<Instant>,
@@ -73,13 +73,13 @@ impl RefusedProducers {
         let earlier =
             refusals.get(&key).filter(|it| it.epochs == epochs && sequence.is_after(it.last));
         let oldest = earlier.map_or(sequence, |it| it.oldest);
-        refusals.insert(key, Refusal { epochs, oldest, last: sequence, at: now });
+        refusals.insert(key, RejectedBatch { epochs, oldest, last: sequence, at: now });
     }
 
     /// Forgets the producer of `batch`, which is in the log, unless only later ones were refused.
     pub(crate) fn remove(&self, partition: PartitionKey, batch: &BatchView<'_>, now: Instant) {
         let key = (partition, batch.producer_id());
-        let is_later = |it: &Refusal| {
+        let is_later = |it: &RejectedBatch| {
             it.epochs.1 == batch.producer_epoch() && it.oldest.is_after(batch.last_sequence())
         };
         if !self.refusals.borrow().get(&key).is_some_and(is_later) {
@@ -109,7 +109,7 @@ impl RefusedProducers {
     ) -> Predecessor {
         // A copy from a connection that the producer has given up can come between two batches of
         // the retry, and make the second look like going back. So only the oldest one counts.
-        let is_retry = |it: &Refusal| {
+        let is_retry = |it: &RejectedBatch| {
             it.epochs == (epoch, batch.producer_epoch())
                 && !batch.base_sequence().is_after(it.oldest)
         };

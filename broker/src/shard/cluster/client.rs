@@ -4,7 +4,7 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_client::{Answer, ClientConfig, Connection, Error};
+use ringlane_client::{ClientConfig, Connection, Error, ResponseFrame};
 use ringlane_controller::{BrokerId, Endpoint};
 use ringlane_reactor::{Notify, Queue, Reactor};
 use ringlane_sorted::SortedMap;
@@ -56,7 +56,7 @@ impl InterBrokerClient {
         endpoint: &Endpoint,
         version: i16,
         request: &R,
-    ) -> Result<Answer, Error> {
+    ) -> Result<ResponseFrame, Error> {
         let Endpoint { host, port, .. } = endpoint;
         let address =
             if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };

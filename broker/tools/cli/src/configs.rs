@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use ringlane_client::route::{self, Target};
-use ringlane_client::{Answer, Client, Connection, Error, NodeId};
+use ringlane_client::{Client, Connection, Error, NodeId, ResponseFrame};
 use ringlane_properties::{HIDDEN, is_secret, is_sensitive};
 use ringlane_wire::Request;
 use ringlane_wire::messages::describe_configs::DescribeConfigsResource;
@@ -73,7 +73,7 @@ impl Resource {
         &self,
         client: &Client,
         request: &impl Request,
-        read: impl Fn(&Answer) -> Result<T, Error>,
+        read: impl Fn(&ResponseFrame) -> Result<T, Error>,
     ) -> Result<T, Error> {
         match &self.controller {
             Some(connection) => read(&connection.call(request).await?),

@@ -4,7 +4,7 @@ use std::fmt;
 use std::io;
 use std::process::ExitCode;
 
-use ringlane_client::{Error, RecordFault, Refusal};
+use ringlane_client::{Error, ErrorResponse, RecordFault};
 use ringlane_storage::StorageError;
 use ringlane_wire::{ApiKey, ErrorCode};
 
@@ -113,14 +113,14 @@ impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         match &error {
             Error::Invalid(_) => Self::Usage(error.to_string()),
-            Error::Refused(Refusal { api_key: ApiKey::Metadata, code, subject, .. })
+            Error::Refused(ErrorResponse { api_key: ApiKey::Metadata, code, subject, .. })
                 if *code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION =>
             {
                 let (name, advice) = (code.name(), advice_on(*code));
                 let sentence = format!("there is no topic {subject} ({name}){advice}");
                 Self::Unknown { kind: Named::Topic, name: subject.clone(), sentence }
             }
-            Error::Refused(Refusal { code, subject, .. })
+            Error::Refused(ErrorResponse { code, subject, .. })
                 if *code == ErrorCode::GROUP_ID_NOT_FOUND =>
             {
                 let sentence = format!("{error}{}", advice(&error));
@@ -233,7 +233,7 @@ mod tests {
     #[test]
     fn the_advice_on_an_invalid_record_fits_its_cause() {
         let advice = |message: &str| {
-            advice(&Error::Refused(Refusal {
+            advice(&Error::Refused(ErrorResponse {
                 address: "broker:9092".into(),
                 api_key: ApiKey::Produce,
                 subject: "orders-0".into(),

@@ -10,6 +10,7 @@ use ringlane_reactor::Reactor;
 use ringlane_storage::StorageError;
 use ringlane_storage::inspect::{self, PartitionPath, Target};
 
+mod claimed_log;
 mod completeness;
 mod dump;
 mod end;
@@ -19,7 +20,6 @@ mod marker;
 mod progress;
 mod recovery;
 mod row;
-mod told;
 mod verify;
 
 /// Inspect, verify and repair the log files of a stopped broker.

@@ -10,8 +10,8 @@ use ringlane_reactor::{Notified, OneshotReceiver};
 use ringlane_wire::ApiKey;
 
 use super::Shared;
-use crate::answer::Answer;
 use crate::error::Error;
+use crate::response_frame::ResponseFrame;
 
 /// The future of an answer. Dropping it does not take the request back.
 pub struct Pending {
@@ -22,7 +22,7 @@ pub struct Pending {
 }
 
 impl Future for Pending {
-    type Output = Result<Answer, Error>;
+    type Output = Result<ResponseFrame, Error>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let Poll::Ready(frame) = Pin::new(&mut self.receiver).poll(cx) else {
@@ -31,7 +31,9 @@ impl Future for Pending {
         let Self { shared, api_key, version, .. } = &*self;
         let address = shared.address.clone();
         Poll::Ready(match frame {
-            Some(frame) => Ok(Answer { address, api_key: *api_key, version: *version, frame }),
+            Some(frame) => {
+                Ok(ResponseFrame { address, api_key: *api_key, version: *version, frame })
+            }
             None => Err(shared.why_closed()),
         })
     }

@@ -9,7 +9,7 @@ use ringlane_transport::{Error as TransportError, LOGIN_CORRELATION_ID};
 use ringlane_wire::ApiKey;
 
 use super::{Shared, ThrottleField, Waiting, split_address};
-use crate::error::{Error, Refusal};
+use crate::error::{Error, ErrorResponse};
 
 /// Renews the SASL session, and returns when that is due again. Only the writer may call this,
 /// because no other request may leave during a login.
@@ -55,7 +55,7 @@ pub(super) fn convert(address: &Rc<str>, error: TransportError) -> Error {
         },
         TransportError::Login { code, reason } => {
             let (api_key, subject) = (ApiKey::SaslAuthenticate, String::new());
-            Error::Refused(Refusal { address, api_key, subject, code, message: Some(reason) })
+            Error::Refused(ErrorResponse { address, api_key, subject, code, message: Some(reason) })
         }
         error => Error::Protocol { address, reason: error.to_string() },
     }

@@ -15,11 +15,11 @@ use super::requests::Shared;
 use super::source::{Named, Place};
 use super::state::State;
 use super::{ConsumerConfig, Fetched, Isolation, OffsetReset, ResetCause, aborted};
-use crate::answer::Answer;
 use crate::backoff::pause;
 use crate::error::Error;
 use crate::metadata::NodeId;
 use crate::offsets::Position;
+use crate::response_frame::ResponseFrame;
 
 /// Sends one request to `leader`. `offsets` has one for each partition that it names.
 pub(super) async fn from_leader(
@@ -48,7 +48,7 @@ async fn fetch(
     shared: &Shared,
     leader: NodeId,
     request: &FetchRequest<'_>,
-) -> Result<(Answer, Range<Instant>), Error> {
+) -> Result<(ResponseFrame, Range<Instant>), Error> {
     let connection = shared.client.connection(leader).await?;
     let asked_at = shared.client.reactor().now();
     let answer = connection.call_patiently(request, shared.config.max_wait).await?;
@@ -105,7 +105,7 @@ impl State {
         shared: &Shared,
         leader: NodeId,
         named: &Named,
-        answer: &Answer,
+        answer: &ResponseFrame,
         span: Range<Instant>,
     ) -> Result<(), Error> {
         let response = answer.decode::<FetchRequest<'_>>()?;
@@ -155,7 +155,7 @@ impl State {
     fn take_partition(
         &mut self,
         shared: &Shared,
-        answer: &Answer,
+        answer: &ResponseFrame,
         place: &Place,
         (leader, span): (NodeId, &Range<Instant>),
         data: &PartitionData<'_>,

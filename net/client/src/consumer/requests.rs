@@ -11,7 +11,7 @@ use super::source::{Place, Route};
 use super::state::State;
 use super::{ConsumerConfig, fetch};
 use crate::client::Client;
-use crate::error::{Error, Refusal};
+use crate::error::{Error, ErrorResponse};
 use crate::metadata::NodeId;
 use crate::offsets::{Position, no_leader, no_such_partition};
 
@@ -130,7 +130,7 @@ impl Shared {
 
     /// The error of an offset that belongs to a deleted topic: the new one does not have it.
     fn recreated(&self, (topic, partition): &Place, leader: NodeId) -> Error {
-        Error::Refused(Refusal {
+        Error::Refused(ErrorResponse {
             address: self.client.address_of(leader).unwrap_or_else(|_| "its leader".into()),
             api_key: ApiKey::Fetch,
             subject: format!("{topic}-{partition}"),

@@ -12,9 +12,9 @@ use ringlane_wire::messages::{OffsetCommitRequest, OffsetFetchRequest};
 use ringlane_wire::{ErrorCode, Request, Uuid};
 
 use super::membership::Membership;
-use crate::answer::Answer;
 use crate::client::Client;
 use crate::error::Error;
+use crate::response_frame::ResponseFrame;
 
 /// The version of OffsetCommit and OffsetFetch that names topics by id.
 const BY_ID_VERSION: i16 = 10;
@@ -151,7 +151,7 @@ async fn call_by_id<R: Request>(
     client: &Client,
     group: &str,
     request: &R,
-) -> Result<Option<Answer>, Error> {
+) -> Result<Option<ResponseFrame>, Error> {
     match client.group_coordinator(group).await?.call_in(BY_ID_VERSION, request).await {
         Err(Error::Unsupported { .. }) => Ok(None),
         answer => answer.map(Some),
@@ -207,7 +207,7 @@ fn fetch_request<'a>(
 
 /// A response has a topic's name or its id, and the request has the other.
 fn read_offsets(
-    answer: &Answer,
+    answer: &ResponseFrame,
     request: &OffsetFetchRequest<'_>,
 ) -> Result<Vec<CommittedOffset>, Error> {
     let OffsetFetchRequestGroup { group_id: group, topics: wanted, .. } = &request.groups[0];
@@ -331,7 +331,7 @@ fn commit_request<'a>(
     }
 }
 
-fn check_commit(answer: &Answer, request: &OffsetCommitRequest<'_>) -> Result<(), Error> {
+fn check_commit(answer: &ResponseFrame, request: &OffsetCommitRequest<'_>) -> Result<(), Error> {
     for topic in &answer.decode::<OffsetCommitRequest<'_>>()?.topics {
         for partition in topic.partitions.iter().filter(|result| !result.error_code.is_none()) {
             let asked = request.topics.iter().find(|asked| asked.topic_id == topic.topic_id);

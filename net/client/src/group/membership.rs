@@ -13,9 +13,9 @@ use ringlane_wire::messages::{JoinGroupRequest, SyncGroupRequest};
 
 use super::GroupConfig;
 use super::assignor::Assignor;
-use crate::answer::Answer;
 use crate::client::Client;
 use crate::error::Error;
+use crate::response_frame::ResponseFrame;
 
 const PROTOCOL_TYPE: &str = "consumer";
 /// The subscription's version: owned partitions, generations and racks, which later ones add, mean
@@ -98,7 +98,7 @@ async fn send_join(
     config: &GroupConfig,
     assignor: Assignor,
     member_id: &str,
-) -> Result<Answer, Error> {
+) -> Result<ResponseFrame, Error> {
     let topics = config.topics.iter().map(String::as_str).collect();
     let subscription = ConsumerProtocolSubscription { topics, ..Default::default() };
     let metadata = encoded(subscription.encode(SUBSCRIPTION_VERSION))?;
@@ -117,7 +117,7 @@ async fn send_join(
 
 /// What the coordinator says; it may give the member its id also when it refuses.
 fn read_join(
-    answer: &Answer,
+    answer: &ResponseFrame,
     config: &GroupConfig,
     member_id: &mut String,
 ) -> Result<Joined, Error> {

@@ -13,10 +13,10 @@ use ringlane_wire::{ApiKey, ErrorCode, Request};
 
 use super::batch::Identity;
 use super::transaction::{EXPLICIT_END_TXN_VERSION_MAX, IMPLICIT_FROM};
-use crate::answer::Answer;
 use crate::client::{Client, CoordinatorType};
 use crate::connection::Connection;
 use crate::error::Error;
+use crate::response_frame::ResponseFrame;
 
 /// See the file's head.
 pub(super) struct Coordinator {
@@ -127,7 +127,7 @@ impl Coordinator {
         &self,
         request: &R,
         version_max: i16,
-        check: impl Fn(&Answer) -> Result<T, Error>,
+        check: impl Fn(&ResponseFrame) -> Result<T, Error>,
     ) -> Result<T, Error> {
         let mut retry = self.client.call_retry();
         loop {

@@ -13,10 +13,10 @@ use super::Acks;
 use super::batch::Batch;
 use super::sender::{Load, Shared};
 use super::state::QueueIndex;
-use crate::answer::Answer;
 use crate::connection::Connection;
 use crate::error::Error;
 use crate::metadata::NodeId;
+use crate::response_frame::ResponseFrame;
 
 /// The answer to a request that no broker answers.
 const UNKNOWN_OFFSET: i64 = -1;
@@ -75,7 +75,7 @@ fn millis(duration: Duration) -> i32 {
     i32::try_from(duration.as_millis()).unwrap_or(i32::MAX)
 }
 
-type Outcome = Result<Option<(Answer, Vec<Target>)>, Error>;
+type Outcome = Result<Option<(ResponseFrame, Vec<Target>)>, Error>;
 
 fn wait(
     shared: &Rc<Shared>,
@@ -103,7 +103,7 @@ fn each(load: Load, mut end: impl FnMut(usize) -> Result<i64, Error>) -> Ends {
 }
 
 /// What the answer says of each batch, in the order of the request.
-fn take_apart(answer: &Answer, names: &[Target], load: Load) -> Ends {
+fn take_apart(answer: &ResponseFrame, names: &[Target], load: Load) -> Ends {
     let response = match answer.decode::<ProduceRequest<'_>>() {
         Ok(response) => response,
         Err(error) => return each(load, |_| Err(error.clone())),

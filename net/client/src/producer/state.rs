@@ -17,7 +17,7 @@ use super::transactional::batch_failed;
 use super::{ProducerConfig, ProducerRecord, SendCounts};
 use crate::backoff::pause;
 use crate::client::Client;
-use crate::error::{Error, Refusal};
+use crate::error::{Error, ErrorResponse};
 use crate::metadata::{NodeId, TopicInfo};
 use crate::offsets::no_such_partition;
 
@@ -347,9 +347,10 @@ impl State {
                 (Some(count), _) if count <= queue.index as usize => {
                     no_such_partition(&queue.topic, queue.index, count)
                 }
-                (None, Some(refusal)) => {
-                    Error::Refused(Refusal { subject: queue.topic.to_string(), ..refusal.clone() })
-                }
+                (None, Some(refusal)) => Error::Refused(ErrorResponse {
+                    subject: queue.topic.to_string(),
+                    ..refusal.clone()
+                }),
                 _ => {
                     queue.missing_since = None;
                     continue;

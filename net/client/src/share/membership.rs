@@ -10,8 +10,8 @@ use ringlane_wire::messages::ShareGroupHeartbeatRequest;
 
 use super::session;
 use super::state::{Node, Shared};
-use crate::answer::Answer;
 use crate::error::Error;
+use crate::response_frame::ResponseFrame;
 
 const JOIN_EPOCH: i32 = 0;
 const LEAVE_EPOCH: i32 = -1;
@@ -51,7 +51,7 @@ fn is_not_a_member(error: &Error) -> bool {
 }
 
 /// Always sends the subscription, so that a lost response does not lose the assignment.
-async fn send(shared: &Shared, member_epoch: i32) -> Result<Answer, Error> {
+async fn send(shared: &Shared, member_epoch: i32) -> Result<ResponseFrame, Error> {
     let group_id = &shared.config.group;
     let request = ShareGroupHeartbeatRequest {
         group_id,
@@ -60,7 +60,7 @@ async fn send(shared: &Shared, member_epoch: i32) -> Result<Answer, Error> {
         rack_id: None,
         subscribed_topic_names: Some(shared.config.topics.iter().map(String::as_str).collect()),
     };
-    let check = |answer: &Answer| {
+    let check = |answer: &ResponseFrame| {
         let response = answer.decode::<ShareGroupHeartbeatRequest<'_>>()?;
         answer.check(response.error_code, group_id, response.error_message)?;
         Ok(answer.clone())
@@ -69,7 +69,7 @@ async fn send(shared: &Shared, member_epoch: i32) -> Result<Answer, Error> {
 }
 
 /// Takes over the assignment. Returns the member epoch and the time until the next heartbeat.
-fn apply(shared: &Shared, answer: &Answer) -> Result<(i32, Duration), Error> {
+fn apply(shared: &Shared, answer: &ResponseFrame) -> Result<(i32, Duration), Error> {
     let response = answer.decode::<ShareGroupHeartbeatRequest<'_>>()?;
     if let Some(assignment) = &response.assignment {
         let places = (assignment.topic_partitions.iter())

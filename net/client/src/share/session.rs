@@ -13,10 +13,10 @@ use ringlane_wire::{ErrorCode, Uuid};
 use super::Acknowledge;
 use super::records::{Origin, Place, ShareRecords};
 use super::state::{Queued, Shared};
-use crate::answer::Answer;
 use crate::connection::Connection;
 use crate::error::Error;
 use crate::metadata::NodeId;
+use crate::response_frame::ResponseFrame;
 
 const INITIAL_EPOCH: i32 = 0;
 const FINAL_EPOCH: i32 = -1;
@@ -168,7 +168,7 @@ impl<'a> Session<'a> {
     fn receive(
         &self,
         place: Place,
-        answer: &Answer,
+        answer: &ResponseFrame,
         data: &share_fetch::PartitionData<'_>,
         (requested_at, lock_duration): (Instant, Duration),
     ) {
@@ -220,7 +220,7 @@ impl<'a> Session<'a> {
         &self,
         sent: &[Queued],
         place: Place,
-        answer: &Answer,
+        answer: &ResponseFrame,
         error: (ErrorCode, Option<&str>),
     ) {
         for one in sent.iter().filter(|one| one.origin.place == place) {

@@ -140,9 +140,9 @@ async fn serve(reactor: Reactor, fake: Shared, stream: Stream) -> io::Result<()>
                 _ if talks_nonsense => {
                     stream.write_all(vec![Bytes::from_static(b"HTTP/1.1 400\r\n")]).await?
                 }
-                Answer::Now(parts) => drop(stream.write_all(parts).await),
+                FakeResponse::Now(parts) => drop(stream.write_all(parts).await),
                 // A fetch that found nothing waits a little, as a broker does.
-                Answer::Late(parts) => {
+                FakeResponse::Late(parts) => {
                     reactor.sleep(Duration::from_millis(20)).await;
                     stream.write_all(parts).await?;
                 }
@@ -155,7 +155,7 @@ async fn serve(reactor: Reactor, fake: Shared, stream: Stream) -> io::Result<()>
     }
 }
 
-enum Answer {
+enum FakeResponse {
     Now(Vec<Bytes>),
     Late(Vec<Bytes>),
 }
@@ -178,7 +178,7 @@ impl Fake {
         self.throttle.as_millis() as i32
     }
 
-    fn answer(&mut self, frame: &Bytes, chance: Chance<'_>) -> Answer {
+    fn answer(&mut self, frame: &Bytes, chance: Chance<'_>) -> FakeResponse {
         self.request_count += 1;
         let (header, mut body) = decode_request_header(frame).expect("the client's header");
         let (version, id) = (header.api_version, header.correlation_id);
@@ -186,8 +186,8 @@ impl Fake {
         fn read<'a, M: Decode<'a>>(body: &mut Reader<'a>, version: i16) -> M {
             M::decode_to_end(body, version).expect("the client's request")
         }
-        fn now(version: i16, id: i32, response: &impl Message) -> Answer {
-            Answer::Now(encode_response(version, id, response).expect("a response"))
+        fn now(version: i16, id: i32, response: &impl Message) -> FakeResponse {
+            FakeResponse::Now(encode_response(version, id, response).expect("a response"))
         }
         match api_key {
             ApiKey::ApiVersions if self.is_old && version > 0 => {
@@ -211,7 +211,7 @@ impl Fake {
                 let found = response.responses.iter().flat_map(|topic| &topic.partitions);
                 let found = found.flat_map(|partition| &partition.records).any(|r| !r.is_empty());
                 match now(version, id, &response) {
-                    Answer::Now(parts) if !found => Answer::Late(parts),
+                    FakeResponse::Now(parts) if !found => FakeResponse::Late(parts),
                     answer => answer,
                 }
             }

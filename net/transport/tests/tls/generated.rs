@@ -4,18 +4,18 @@
 use ringlane_reactor::Rng;
 
 use crate::java::{Verdict, verdicts};
-use Refusal::{Here, InJava};
+use Rejection::{Here, InJava};
 
 const CHAINS_PER_SEED: usize = 50;
 
 /// The side that refuses a chain, with a part of its error.
-enum Refusal {
+enum Rejection {
     Here(&'static str),
     InJava(&'static str),
 }
 
 /// The intended differences from Java: a part of the chain's script, the refusal, and the reason.
-const DIFFERENCES: &[(&str, Refusal, &str)] = &[
+const DIFFERENCES: &[(&str, Rejection, &str)] = &[
     ("; pin", Here("certificate expired"), "a pinned certificate expires"),
     ("ED448", Here("unsupported key"), "Ed448 is not supported"),
     (

@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use super::{Violation, first_missing, holds};
+use crate::acknowledged::{Acknowledged, Row};
 use crate::found::Found;
-use crate::told::{Row, Told};
 
 fn state<'a>(rows: impl Iterator<Item = &'a Row>) -> BTreeMap<&'a [u8], &'a [u8]> {
     let mut state = BTreeMap::new();
@@ -24,7 +24,7 @@ fn state<'a>(rows: impl Iterator<Item = &'a Row>) -> BTreeMap<&'a [u8], &'a [u8]
 ///
 /// # Errors
 /// The first that is missing.
-pub(crate) fn check(told: &Told, found: &Found) -> Result<(), Violation> {
+pub(crate) fn check(told: &Acknowledged, found: &Found) -> Result<(), Violation> {
     let (end, acknowledged, kept) = (found.end, told.acknowledged_end, told.kept_end);
     holds!(end >= acknowledged, "the log ends at {end}, {acknowledged} was acknowledged");
     holds!(

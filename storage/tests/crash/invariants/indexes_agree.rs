@@ -4,14 +4,14 @@
 //! `ListOffsets` and `OffsetForLeaderEpoch` (KIP-101).
 
 use super::{Violation, holds};
+use crate::acknowledged::{Acknowledged, Sent};
 use crate::found::Found;
-use crate::told::{Sent, Told};
 
 /// Returns what lookups gave against the records that were found.
 ///
 /// # Errors
 /// The first lookup that led elsewhere.
-pub(crate) fn check(_: &Told, found: &Found) -> Result<(), Violation> {
+pub(crate) fn check(_: &Acknowledged, found: &Found) -> Result<(), Violation> {
     for (offset, base) in &found.reads {
         let mut following = found.batches.iter().filter(|batch| batch.end > *offset);
         let has_rows = |batch: &Sent| found.rows.range(batch.base..batch.end).next().is_some();

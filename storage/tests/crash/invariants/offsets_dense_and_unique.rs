@@ -4,14 +4,14 @@
 //! Jepsen's Kafka workload calls the opposite duplicate offsets.
 
 use super::{Violation, holds};
+use crate::acknowledged::Acknowledged;
 use crate::found::Found;
-use crate::told::Told;
 
 /// Returns the offsets that were found, one after the other.
 ///
 /// # Errors
 /// The first hole, overlap, or record of another offset.
-pub(crate) fn check(told: &Told, found: &Found) -> Result<(), Violation> {
+pub(crate) fn check(told: &Acknowledged, found: &Found) -> Result<(), Violation> {
     let mut next = None;
     for batch in &found.batches {
         let base = batch.base;

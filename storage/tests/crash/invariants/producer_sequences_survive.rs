@@ -3,14 +3,14 @@
 //! "Idempotent Producer Guarantees".
 
 use super::{Violation, holds};
+use crate::acknowledged::Acknowledged;
 use crate::found::Found;
-use crate::told::Told;
 
 /// Returns what retries were answered against where the batches lie.
 ///
 /// # Errors
 /// The first producer that was forgotten, or taken for another.
-pub(crate) fn check(told: &Told, found: &Found) -> Result<(), Violation> {
+pub(crate) fn check(told: &Acknowledged, found: &Found) -> Result<(), Violation> {
     // A producer may be forgotten when all of its records were deleted.
     let last_batches = told.producers(found.end).into_iter();
     for (id, last) in last_batches.filter(|(_, last)| last.end > found.start) {

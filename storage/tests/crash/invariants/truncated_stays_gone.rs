@@ -3,14 +3,14 @@
 //! and DeleteRecords (KIP-107).
 
 use super::{Violation, holds};
+use crate::acknowledged::Acknowledged;
 use crate::found::Found;
-use crate::told::Told;
 
 /// Compares the logs that a start found with the records that are gone.
 ///
 /// # Errors
 /// The first that returned.
-pub(crate) fn check(told: &Told, found: &Found) -> Result<(), Violation> {
+pub(crate) fn check(told: &Acknowledged, found: &Found) -> Result<(), Violation> {
     for (offset, row) in &found.rows {
         let id = row.timestamp;
         holds!(!told.gone.contains(&id), "record {id} was gone, and is at {offset} again");

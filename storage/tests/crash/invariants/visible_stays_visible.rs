@@ -3,14 +3,14 @@
 //! where this did not hold.
 
 use super::{Violation, first_missing, holds};
+use crate::acknowledged::Acknowledged;
 use crate::found::Found;
-use crate::told::Told;
 
 /// Compares the records that consumers read with the logs that a start found.
 ///
 /// # Errors
 /// The first record that disappeared.
-pub(crate) fn check(told: &Told, found: &Found) -> Result<(), Violation> {
+pub(crate) fn check(told: &Acknowledged, found: &Found) -> Result<(), Violation> {
     let cached = if told.power_cut { 0 } else { told.seen_cached_end };
     let seen = told.seen_end.max(cached);
     let (start, end) = (found.start, found.end);

@@ -6,7 +6,7 @@ use ringlane_batch::{Offset, TopicId};
 
 use super::classic::{ClassicGroup, OnPersisted, Persist, Turn};
 use super::coordinator::Groups;
-use super::effects::{Answer, Append, AppendId, CommitOutcome, Effects};
+use super::effects::{Append, AppendId, CommitOutcome, Effects, Response};
 use super::error::{AppendError, GroupError};
 use super::events;
 use super::metadata::GroupType;
@@ -113,11 +113,13 @@ impl InFlight {
     }
 
     /// The answer to whoever waits for this append (and not for the group), with an error.
-    pub(super) fn refuse(self, error: GroupError) -> Option<Answer> {
+    pub(super) fn refuse(self, error: GroupError) -> Option<Response> {
         match self.carries {
-            Carries::Commit(commit) => Some(Answer::Commit(commit.token, Err(error))),
-            Carries::Delete(token) => token.map(|token| Answer::Delete(token, Err(error))),
-            Carries::DeleteOffsets { token, .. } => Some(Answer::DeleteOffsets(token, Err(error))),
+            Carries::Commit(commit) => Some(Response::Commit(commit.token, Err(error))),
+            Carries::Delete(token) => token.map(|token| Response::Delete(token, Err(error))),
+            Carries::DeleteOffsets { token, .. } => {
+                Some(Response::DeleteOffsets(token, Err(error)))
+            }
             Carries::Writes
             | Carries::Metadata(_)
             | Carries::Origins(_)
@@ -230,11 +232,11 @@ impl Groups {
             Carries::DeleteOffsets { token, removal, outcomes } => {
                 self.settle_forget(group_id, removal, false, result);
                 let deleted = result.map(|()| outcomes).map_err(AppendError::for_metadata);
-                effects.answers.push(Answer::DeleteOffsets(token, deleted));
+                effects.answers.push(Response::DeleteOffsets(token, deleted));
             }
             Carries::Delete(token) => {
                 let answer = self.settle_delete(group_id, result, now, effects);
-                effects.answers.extend(token.map(|token| Answer::Delete(token, answer)));
+                effects.answers.extend(token.map(|token| Response::Delete(token, answer)));
             }
         }
     }
@@ -244,7 +246,7 @@ impl Groups {
         group_id: &str,
         commit: Commit,
         stored: Result<Offset, AppendError>,
-    ) -> Answer {
+    ) -> Response {
         let Commit { token, producer, offsets, outcomes } = commit;
         let entry = self.entries.get_mut(group_id).expect("a pending commit keeps its group");
         for (topic, partition, committed, topic_id) in offsets {
@@ -263,7 +265,7 @@ impl Groups {
             self.join_transaction(group_id, producer.id, at);
         }
         self.forget_if_pristine(group_id);
-        Answer::Commit(token, stored.map_err(AppendError::for_commit).and(complete))
+        Response::Commit(token, stored.map_err(AppendError::for_commit).and(complete))
     }
 
     fn settle_forget(

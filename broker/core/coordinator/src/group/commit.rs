@@ -7,7 +7,7 @@ use ringlane_wire::ErrorCode;
 use super::appends::{Commit, InFlight};
 use super::classic::GroupState;
 use super::coordinator::Groups;
-use super::effects::{Answer, AppendId, CommitOutcome, Effects};
+use super::effects::{AppendId, CommitOutcome, Effects, Response};
 use super::error::{GroupError, classic_error};
 use super::metadata::GroupType;
 use super::offsets::CommitRequest;
@@ -70,7 +70,7 @@ impl Groups {
         let mut effects = Effects::default();
         if let Err(error) = self.admit_commit(producer, &request, now, &mut effects) {
             self.forget_if_pristine(&request.group_id);
-            effects.answers.push(Answer::Commit(request.token, Err(error)));
+            effects.answers.push(Response::Commit(request.token, Err(error)));
             return effects;
         }
         let CommitRequest { token, group_id, retention_ms, partitions, .. } = request;
@@ -92,7 +92,7 @@ impl Groups {
         }
         if offsets.is_empty() {
             self.forget_if_pristine(&group_id);
-            effects.answers.push(Answer::Commit(token, Ok(outcomes)));
+            effects.answers.push(Response::Commit(token, Ok(outcomes)));
             return effects;
         }
         let mut topics = Vec::from_iter(offsets.iter().map(|(topic, ..)| topic));

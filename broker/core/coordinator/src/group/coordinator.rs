@@ -11,7 +11,7 @@ use super::appends::InFlight;
 use super::classic::{ClassicGroup, Turn};
 use super::config::GroupConfig;
 use super::consumer::classic_members;
-use super::effects::{Answer, AppendId, Effects};
+use super::effects::{AppendId, Effects, Response};
 use super::entry::Entry;
 use super::error::{AppendError, GroupError};
 use super::events;
@@ -108,13 +108,18 @@ impl Groups {
         effects
     }
 
-    /// Adds an empty [`Answer::Commit`] to these or later effects, once the changes so far of a
+    /// Adds an empty [`Response::Commit`] to these or later effects, once the changes so far of a
     /// consumer, share or streams group are committed. After an error they are rolled back.
     pub fn await_records(&mut self, token: RequestToken, group_id: &str, effects: &mut Effects) {
-        self.respond_after_records(group_id, Answer::Commit(token, Ok(Vec::new())), effects);
+        self.respond_after_records(group_id, Response::Commit(token, Ok(Vec::new())), effects);
     }
 
-    pub(super) fn respond_after_records(&mut self, id: &str, with: Answer, effects: &mut Effects) {
+    pub(super) fn respond_after_records(
+        &mut self,
+        id: &str,
+        with: Response,
+        effects: &mut Effects,
+    ) {
         match self.entries.get_mut(id) {
             Some(entry) => effects.answers.extend(entry.log.hold(with)),
             None => effects.answers.push(with),
@@ -175,7 +180,7 @@ impl Groups {
             Ok(GroupType::Consumer) => return classic_members::sync(self, request, now),
             Ok(_) => {}
             Err(error) => {
-                effects.answers.push(Answer::Sync(request.token, Err(error)));
+                effects.answers.push(Response::Sync(request.token, Err(error)));
                 return effects;
             }
         }
@@ -261,7 +266,7 @@ impl Groups {
 
     /// This broker no longer leads the partition: everything that waits is answered with
     /// NOT_COORDINATOR. Appends that are under way need not be reported any more.
-    pub fn unload(mut self, now: Now) -> Vec<Answer> {
+    pub fn unload(mut self, now: Now) -> Vec<Response> {
         let mut turn = Turn::new(now, &self.config);
         for entry in self.entries.values_mut() {
             turn.answers.extend(entry.log.fail(AppendError::NotLeader, now.instant));

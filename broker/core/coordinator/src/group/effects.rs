@@ -13,7 +13,7 @@ use super::transactions::Producer;
 #[must_use = "waiting requests starve when effects are dropped"]
 pub struct Effects {
     /// Each token appears once in its life.
-    pub answers: Vec<Answer>,
+    pub answers: Vec<Response>,
     /// Each is one batch for this `__consumer_offsets` partition; its end is reported with
     /// [`Groups::appended`].
     ///
@@ -38,7 +38,7 @@ pub struct Append {
 
 /// The answer to a waiting request.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Answer {
+pub enum Response {
     /// To a JoinGroup.
     Join(RequestToken, Result<Joined, JoinRefused>),
     /// To a SyncGroup.
@@ -53,7 +53,7 @@ pub enum Answer {
     DeleteOffsets(RequestToken, Result<Vec<Option<GroupError>>, GroupError>),
 }
 
-impl Answer {
+impl Response {
     /// The request that this answers.
     pub fn token(&self) -> RequestToken {
         match self {

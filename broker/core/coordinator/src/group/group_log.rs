@@ -11,7 +11,7 @@ use bytes::Bytes;
 use ringlane_reactor::Instant;
 
 use super::classic::OnPersisted;
-use super::effects::Answer;
+use super::effects::Response;
 use super::error::{AppendError, GroupError};
 use super::records::{Encoded, FieldTooLong, Record, RecordKey};
 
@@ -36,7 +36,7 @@ pub(crate) type Changes = Vec<(RecordKey, Option<Encoded>)>;
 struct Write {
     changes: Changes,
     bytes: usize,
-    responses: Vec<Answer>,
+    responses: Vec<Response>,
 }
 
 /// Empty for a classic group, except while it changes its type.
@@ -111,7 +111,7 @@ impl GroupLog {
     }
 
     /// Holds a response until all queued writes are committed. Returns it if there are none.
-    pub(super) fn hold(&mut self, response: Answer) -> Option<Answer> {
+    pub(super) fn hold(&mut self, response: Response) -> Option<Response> {
         let Some(last) = self.queue.back_mut() else { return Some(response) };
         last.responses.push(response);
         None
@@ -140,7 +140,7 @@ impl GroupLog {
     }
 
     /// The append is committed. Returns the responses that waited for it.
-    pub(super) fn commit(&mut self) -> Vec<Answer> {
+    pub(super) fn commit(&mut self) -> Vec<Response> {
         assert!(self.in_flight_count > 0, "only an append in flight is committed");
         let mut responses = Vec::new();
         for write in self.queue.drain(..std::mem::take(&mut self.in_flight_count)) {
@@ -158,7 +158,7 @@ impl GroupLog {
     }
 
     /// Drops all writes, and returns their responses as errors.
-    pub(super) fn fail(&mut self, error: AppendError, now: Instant) -> Vec<Answer> {
+    pub(super) fn fail(&mut self, error: AppendError, now: Instant) -> Vec<Response> {
         let pause_ms = self.committed.len() / RECORDS_PER_PAUSE_MS;
         self.paused_until = Some(now + Duration::from_millis(pause_ms as u64));
         self.in_flight_count = 0;

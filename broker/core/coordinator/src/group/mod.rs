@@ -53,7 +53,7 @@ pub use config::GroupConfig;
 pub use coordinator::{Groups, LeaveOutcome};
 pub use describe::{DescribedGroup, DescribedMember, GroupSummary, ListedGroup};
 pub use effects::{
-    Answer, Append, AppendId, CommitOutcome, Effects, JoinRefused, Joined, JoinedMember, Synced,
+    Append, AppendId, CommitOutcome, Effects, JoinRefused, Joined, JoinedMember, Response, Synced,
 };
 pub use error::{AppendError, Error, GroupError};
 pub use events::Written;

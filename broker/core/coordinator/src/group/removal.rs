@@ -13,7 +13,7 @@ use tracing::warn;
 use super::appends::InFlight;
 use super::classic::{ClassicGroup, GroupState};
 use super::coordinator::Groups;
-use super::effects::{Answer, Effects};
+use super::effects::{Effects, Response};
 use super::entry::{Entry, Group};
 use super::error::{AppendError, GroupError};
 use super::events;
@@ -77,7 +77,7 @@ impl Groups {
         let mut effects = Effects::default();
         match validate_deletion(self.entries.get(group_id)) {
             Ok(()) => self.start_deletion(group_id, Some(token), now, &mut effects),
-            Err(error) => effects.answers.push(Answer::Delete(token, Err(error))),
+            Err(error) => effects.answers.push(Response::Delete(token, Err(error))),
         }
         effects
     }
@@ -110,7 +110,7 @@ impl Groups {
         let records: Vec<Record> = keys.map(|key| Record { key, value: None }).collect();
         if records.is_empty() {
             let answer = self.settle_delete(group_id, Ok(()), now, effects);
-            effects.answers.extend(token.map(|token| Answer::Delete(token, answer)));
+            effects.answers.extend(token.map(|token| Response::Delete(token, answer)));
         } else {
             self.append(records, InFlight::delete(group_id.to_owned(), token), effects);
         }
@@ -189,7 +189,7 @@ impl Groups {
         let entry = match validate_offset_deletion(self.entries.get(group_id)) {
             Ok(entry) => entry,
             Err(refusal) => {
-                effects.answers.push(Answer::DeleteOffsets(token, Err(refusal)));
+                effects.answers.push(Response::DeleteOffsets(token, Err(refusal)));
                 return effects;
             }
         };
@@ -205,7 +205,7 @@ impl Groups {
         let deleted = self.removal(group_id, deleted);
         let records = tombstones(group_id, &deleted);
         if records.is_empty() {
-            effects.answers.push(Answer::DeleteOffsets(token, Ok(outcomes)));
+            effects.answers.push(Response::DeleteOffsets(token, Ok(outcomes)));
             return effects;
         }
         let group_id = group_id.to_owned();

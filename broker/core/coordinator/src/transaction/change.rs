@@ -4,7 +4,7 @@ use ringlane_batch::ProducerId;
 
 use super::add::AddRequest;
 use super::config::TransactionConfig;
-use super::effects::Answer;
+use super::effects::Response;
 use super::end::{self, EndRequest};
 use super::error::TransactionError;
 use super::init::InitRequest;
@@ -65,17 +65,19 @@ impl Cause {
 
     /// Returns the answer to who waits, if anybody does: what became of the transaction, or why
     /// nothing did.
-    pub(super) fn answer(self, result: Result<&Transaction, TransactionError>) -> Option<Answer> {
+    pub(super) fn answer(self, result: Result<&Transaction, TransactionError>) -> Option<Response> {
         let initialized = |transaction: &Transaction| match transaction.state {
             TransactionState::Empty => Ok(transaction.producer),
             // An open transaction is aborted first. The client asks again.
             _ => Err(TransactionError::ConcurrentTransactions),
         };
         match self {
-            Self::Init(request) => Some(Answer::Init(request.token, result.and_then(initialized))),
-            Self::Add(request) => Some(Answer::Add(request.token, result.map(|_| ()))),
+            Self::Init(request) => {
+                Some(Response::Init(request.token, result.and_then(initialized)))
+            }
+            Self::Add(request) => Some(Response::Add(request.token, result.map(|_| ()))),
             Self::End(request) => {
-                Some(Answer::End(request.token, result.map(Transaction::client_producer)))
+                Some(Response::End(request.token, result.map(Transaction::client_producer)))
             }
             Self::TimedOut | Self::Marked => None,
         }

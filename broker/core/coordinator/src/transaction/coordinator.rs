@@ -11,7 +11,7 @@ use ringlane_reactor::{ClockSteps, Instant};
 use super::add::{self, AddRequest};
 use super::change::{Cause, Decision, Situation};
 use super::config::TransactionConfig;
-use super::effects::{Answer, Append, AppendId, Effects, Markers, MarkersId, ProducerIdRequest};
+use super::effects::{Append, AppendId, Effects, Markers, MarkersId, ProducerIdRequest, Response};
 use super::end::EndRequest;
 use super::error::TransactionError;
 use super::init::InitRequest;
@@ -133,7 +133,7 @@ impl Transactions {
         let mut effects = Effects::default();
         match self.admit(&request, now) {
             Ok(id) => self.change(&id, Cause::Init(request), None, now, &mut effects),
-            Err(error) => effects.answers.push(Answer::Init(request.token, Err(error))),
+            Err(error) => effects.answers.push(Response::Init(request.token, Err(error))),
         }
         effects
     }
@@ -144,7 +144,7 @@ impl Transactions {
         let mut effects = Effects::default();
         match self.find(&request.transactional_id) {
             Ok(id) => self.change(&id, Cause::Add(request), None, now, &mut effects),
-            Err(error) => effects.answers.push(Answer::Add(request.token, Err(error))),
+            Err(error) => effects.answers.push(Response::Add(request.token, Err(error))),
         }
         effects
     }
@@ -154,7 +154,7 @@ impl Transactions {
         let mut effects = Effects::default();
         match self.find(&request.transactional_id) {
             Ok(id) => self.change(&id, Cause::End(request), None, now, &mut effects),
-            Err(error) => effects.answers.push(Answer::End(request.token, Err(error))),
+            Err(error) => effects.answers.push(Response::End(request.token, Err(error))),
         }
         effects
     }
@@ -243,7 +243,7 @@ impl Transactions {
 
     /// This broker no longer leads the partition: whoever waits is answered with NOT_COORDINATOR.
     /// Nothing that is under way need be reported any more.
-    pub fn unload(self) -> Vec<Answer> {
+    pub fn unload(self) -> Vec<Response> {
         let changes = self.entries.into_values().filter_map(|entry| entry.change);
         let answers = changes.filter_map(|change| match change {
             Change::Undecided(cause) | Change::Decided(_, cause) => {

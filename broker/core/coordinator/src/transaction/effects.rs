@@ -13,7 +13,7 @@ use super::request::{Producer, Record, RequestToken};
 #[must_use = "waiting requests starve when effects are dropped"]
 pub struct Effects {
     /// To send. Each token appears once in its life.
-    pub answers: Vec<Answer>,
+    pub answers: Vec<Response>,
     /// To append to this partition of `__transaction_state`, in this order. The end of each is
     /// reported with [`Transactions::appended`].
     ///
@@ -73,7 +73,7 @@ pub struct Markers {
 
 /// The answer to a waiting request.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Answer {
+pub enum Response {
     /// To an InitProducerId.
     Init(RequestToken, Result<Producer, TransactionError>),
     /// To an AddPartitionsToTxn, for all partitions of one transaction, or to an AddOffsetsToTxn.
@@ -82,7 +82,7 @@ pub enum Answer {
     End(RequestToken, Result<Producer, TransactionError>),
 }
 
-impl Answer {
+impl Response {
     /// Returns the request that this answers.
     pub fn token(&self) -> RequestToken {
         match self {

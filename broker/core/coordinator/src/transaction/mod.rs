@@ -40,7 +40,7 @@ pub use add::AddRequest;
 pub use config::{TransactionConfig, TransactionVersion};
 pub use coordinator::Transactions;
 pub use describe::{DescribedTransaction, ListFilter, ListedTransaction};
-pub use effects::{Answer, Append, AppendId, Effects, Markers, MarkersId, ProducerIdRequest};
+pub use effects::{Append, AppendId, Effects, Markers, MarkersId, ProducerIdRequest, Response};
 pub use end::{EndRequest, TransactionResult};
 pub use error::TransactionError;
 pub use init::InitRequest;

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ringlane_client::mirror::Spec;
-use ringlane_client::{Answer, ClientConfig, Connection, Error as ClientError};
+use ringlane_client::{ClientConfig, Connection, Error as ClientError, ResponseFrame};
 use ringlane_properties::Properties;
 use ringlane_reactor::Reactor;
 use ringlane_transport::Dialer;
@@ -251,6 +251,6 @@ pub(crate) async fn call<R: Request>(
     connection: &Connection,
     version_max: i16,
     request: &R,
-) -> Result<Answer, ClientError> {
+) -> Result<ResponseFrame, ClientError> {
     connection.call_in(version::<R>(connection, version_max)?, request).await
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use ringlane_batch::{Offset, ProducerId};
 use ringlane_client::Error as ClientError;
 use ringlane_client::manage::{self, Call};
-use ringlane_client::{Answer, Connection};
+use ringlane_client::{Connection, ResponseFrame};
 use ringlane_wire::messages::ManageRequest;
 use ringlane_wire::messages::fetch::{FetchPartition, FetchTopic, PartitionData};
 use ringlane_wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsTopic};
@@ -82,7 +82,7 @@ pub(crate) struct Fetched {
 }
 
 impl Fetched {
-    fn new(answer: &Answer, data: &PartitionData<'_>) -> Self {
+    fn new(answer: &ResponseFrame, data: &PartitionData<'_>) -> Self {
         let batches = data.records.as_ref().and_then(|records| records.parts().next());
         let aborted = data.aborted_transactions.iter().flatten();
         Self {

@@ -23,7 +23,7 @@ use smallvec::SmallVec;
 use super::reading::{PartitionRead, ReadOptions, ReadResult, read_partitions};
 use crate::apis::peer::Stage;
 use crate::apis::scatter::ByOwner;
-use crate::apis::{Answer, Handled, Request, Started, spans, topics};
+use crate::apis::{Handled, Request, ResponseAction, Started, spans, topics};
 use crate::partition::{Batches, Handoff};
 use crate::quota::QuotaKind;
 use crate::shard::memory::MemoryReservation;
@@ -92,15 +92,15 @@ pub(crate) async fn handle(request: Request) -> Handled {
     start(request, None)
 }
 
-async fn start_in_turn(request: Request, partitions: u64) -> Answer {
+async fn start_in_turn(request: Request, partitions: u64) -> ResponseAction {
     let Some(turn) = turns::take(&request, partitions).await else {
-        return Answer::Close(
+        return ResponseAction::Close(
             "a fetch had no turn at ringlane.fetch.session.max.partitions".into(),
         );
     };
     match start(request, Some(Box::new(turn))) {
         Ok(started) => started.finish().await,
-        Err(refusal) => Answer::Close(refusal.0),
+        Err(refusal) => ResponseAction::Close(refusal.0),
     }
 }
 
@@ -159,7 +159,7 @@ fn start(request: Request, turn: Option<Box<Loan>>) -> Handled {
 }
 
 impl Fetch {
-    async fn run(mut self) -> Answer {
+    async fn run(mut self) -> ResponseAction {
         let shard = self.request.shard.clone();
         self.fill(&shard).await;
         let by_shard = self.plan.active().iter().zip(&self.results).filter_map(|(slot, result)| {

@@ -12,7 +12,7 @@ use smallvec::SmallVec;
 use super::Results;
 use crate::apis::records::reading::ReadResult;
 use crate::apis::spans::{self, Spans};
-use crate::apis::{Answer, Request, error_versions, topics, traffic};
+use crate::apis::{Request, ResponseAction, error_versions, topics, traffic};
 use crate::cluster::nodes::{self, Hint, Hints};
 use crate::shard::{AskedPartition, FetchKind, Plan, Route, SessionUse};
 
@@ -27,7 +27,7 @@ pub(super) fn build(
     kind: FetchKind,
     mut plan: Box<Plan>,
     results: Option<Results>,
-) -> Answer {
+) -> ResponseAction {
     let (shard, sessions) = (&request.shard, &request.shard.clients.fetch_sessions);
     let (now, size) = (shard.reactor.coarse_now(), if results.is_some() { plan.len() } else { 0 });
     let ended = sessions.borrow_mut().end(session, size, now, || shard.reactor.random_u64());
@@ -75,7 +75,7 @@ fn encode(
     plan: &Plan,
     slots: &[usize],
     results: &mut [ReadResult],
-) -> Answer {
+) -> ResponseAction {
     let image = request.shard.image.borrow();
     let gives_hints =
         request.version >= HINTS_FROM && !request.shard.cluster.isolation.is_isolated();
@@ -120,10 +120,10 @@ fn encode(
     let node_endpoints = node_endpoints.collect();
     let finished = if spans.is_empty() {
         let finished = w.finish(node_endpoints, |_| unreachable!("all records are in memory"));
-        finished.map(|(parts, errors)| (Answer::Send(parts), errors))
+        finished.map(|(parts, errors)| (ResponseAction::Send(parts), errors))
     } else {
         let finished = w.finish(node_endpoints, |len| spans.next(len));
-        finished.map(|(sections, errors)| (Answer::Stream(sections), errors))
+        finished.map(|(sections, errors)| (ResponseAction::Stream(sections), errors))
     };
     request.sent(finished, pause_ms)
 }

@@ -24,7 +24,7 @@ use std::task::{Context, Poll, ready};
 use bytes::{Buf, BytesMut};
 
 use crate::apis::scatter::ByOwner;
-use crate::apis::{Answer, Handled, Request, Started};
+use crate::apis::{Handled, Request, ResponseAction, Started};
 use crate::quota::QuotaKind;
 use crate::shard::{Forwarded, Reply, Shard};
 use acknowledgement::{ForwardedBatches, Results};
@@ -136,7 +136,7 @@ impl Produce {
     }
 
     /// Appends the response to `buffer`, once [`Self::poll`] is ready.
-    pub(crate) fn respond(mut self, buffer: &mut BytesMut) -> Answer {
+    pub(crate) fn respond(mut self, buffer: &mut BytesMut) -> ResponseAction {
         let Lists { request, acks, requested, results, .. } = &mut *self.0;
         let request = request.take().expect("a produce gets one response");
         let answer = results.take(|all| response::write(&request, *acks, requested, all, buffer));
@@ -148,14 +148,14 @@ impl Produce {
     }
 
     /// Waits for the results, and charges `request_bytes` to the client's quota.
-    pub(crate) async fn finish(mut self, request_bytes: Option<usize>) -> Answer {
+    pub(crate) async fn finish(mut self, request_bytes: Option<usize>) -> ResponseAction {
         poll_fn(|cx| self.poll(cx)).await;
         if let Some((request, bytes)) = self.0.request.as_ref().zip(request_bytes) {
             request.charge(QuotaKind::ProducerBytes, bytes).await;
         }
         let mut buffer = BytesMut::new();
         match self.respond(&mut buffer) {
-            Answer::Buffered => Answer::Send(vec![buffer.freeze().into()]),
+            ResponseAction::Buffered => ResponseAction::Send(vec![buffer.freeze().into()]),
             answer => answer,
         }
     }

@@ -9,7 +9,7 @@ use ringlane_wire::streaming::ProduceResponseWriter;
 
 use super::result::ProduceResult;
 use super::routing::Requested;
-use crate::apis::{Answer, Request, error_versions, topics, traffic};
+use crate::apis::{Request, ResponseAction, error_versions, topics, traffic};
 use crate::cluster::nodes::{Hint, Hints};
 
 /// From this version on a response names new leaders (KIP-951).
@@ -27,15 +27,17 @@ pub(super) fn write(
     requested: &Requested,
     results: &[(usize, ProduceResult)],
     buffer: &mut BytesMut,
-) -> Answer {
+) -> ResponseAction {
     assert_eq!(results.len(), requested.partitions.len(), "every partition has a result");
     count_traffic(request, requested, results);
     if acks == 0 {
         request.exempt_time();
         let mut codes = results.iter().map(|(_, result)| result.error_code);
-        return codes.find(|code| *code != ErrorCode::NONE).map_or(Answer::Nothing, |code| {
-            Answer::Close(format!("a produce with acks=0 failed: {code}"))
-        });
+        return codes
+            .find(|code| *code != ErrorCode::NONE)
+            .map_or(ResponseAction::Nothing, |code| {
+                ResponseAction::Close(format!("a produce with acks=0 failed: {code}"))
+            });
     }
     let (image, version) = (request.shard.image.borrow(), request.version);
     let gives_hints = version >= HINTS_FROM && !request.shard.cluster.isolation.is_isolated();
@@ -71,7 +73,7 @@ pub(super) fn write(
     });
     let pause_ms = request.throttle_time_ms();
     let finished = w.finish(pause_ms, node_endpoints.collect());
-    request.sent(finished.map(|errors| (Answer::Buffered, errors)), pause_ms)
+    request.sent(finished.map(|errors| (ResponseAction::Buffered, errors)), pause_ms)
 }
 
 fn count_traffic(request: &Request, requested: &Requested, results: &[(usize, ProduceResult)]) {

@@ -15,7 +15,7 @@ use ringlane_wire::{ErrorCode, Reader, Records, Uuid};
 
 use super::append::{ACKS_ALL, AppendOptions};
 use super::codecs::codec_of;
-use crate::apis::{Refusal, Request, topics};
+use crate::apis::{ProtocolError, Request, topics};
 use crate::partition::PartitionKey;
 use crate::registry;
 
@@ -71,7 +71,7 @@ struct Reading<'a> {
 
 impl Requested {
     /// Replaces the lists with those of `request`, whose partitions get a route or an error.
-    pub(super) fn read(&mut self, request: &Request) -> Result<AppendOptions, Refusal> {
+    pub(super) fn read(&mut self, request: &Request) -> Result<AppendOptions, ProtocolError> {
         self.names.clear();
         self.topics.clear();
         self.partitions.clear();

@@ -4,7 +4,7 @@
 use ringlane_balancer::manual::Action;
 use ringlane_client::manage::{self, Call};
 use ringlane_client::route::{self, Target};
-use ringlane_client::{Answer, Client, Error, NodeId};
+use ringlane_client::{Client, Error, NodeId, ResponseFrame};
 use ringlane_command::output::tell;
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::alter_partition_reassignments::{
@@ -33,7 +33,7 @@ async fn act(
     target: Target<'_>,
     action: &Action,
     subject: &str,
-) -> Result<Option<Answer>, Error> {
+) -> Result<Option<ResponseFrame>, Error> {
     let body = manage::encode(action)?;
     let request = ManageRequest { name: Action::NAME, body: &body };
     let called = route::call(client, target, &request, |frame| {
@@ -117,7 +117,7 @@ pub(crate) async fn move_logs(
     path: &str,
     logs: &[(String, i32)],
 ) -> Result<Vec<Error>, Error> {
-    let error = |frame: &Answer, topic: &str, index: i32, code: ErrorCode| {
+    let error = |frame: &ResponseFrame, topic: &str, index: i32, code: ErrorCode| {
         let message = (code == ErrorCode::INVALID_REPLICA_ASSIGNMENT).then_some(CORDONED);
         frame.check(code, &format!("{topic}-{index} in {path}"), message).err()
     };

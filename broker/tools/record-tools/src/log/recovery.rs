@@ -11,8 +11,8 @@ use ringlane_storage::inspect::{LogRecovery, Target};
 use ringlane_storage::partition_directory_name;
 use serde_json::{Value, json};
 
+use super::claimed_log::{ClaimedLog, foretell, image};
 use super::progress::Progress;
-use super::told::{Told, foretell, image};
 use super::{tell_unserved, warn_if_in_use};
 
 /// Preview the log recovery that the broker would perform at its next startup.
@@ -69,10 +69,10 @@ impl Recovery {
     }
 }
 
-fn print_table(told: &[Told]) -> Result<(), Failure> {
+fn print_table(told: &[ClaimedLog]) -> Result<(), Failure> {
     let head = ["LOG", "RECOVERY POINT", "LOG END", "JOURNAL BYTES", "SYNCED BYTES", "OF FILE"];
     let mut table = Table::new(&head);
-    for Told { log, .. } in told {
+    for ClaimedLog { log, .. } in told {
         let mut row = vec![name(log)];
         row.extend(match &log.reach {
             Some(reach) => vec![
@@ -110,7 +110,7 @@ fn name(log: &LogRecovery) -> String {
     partition_directory_name(&log.topic, log.partition)
 }
 
-fn log_json(told: &Told) -> Value {
+fn log_json(told: &ClaimedLog) -> Value {
     let log = &told.log;
     let reach = log.reach.as_ref();
     json!({

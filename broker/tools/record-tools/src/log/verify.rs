@@ -14,8 +14,8 @@ use ringlane_storage::inspect::{
 use ringlane_storage::{LogDirectory, StorageError, partition_directory_name};
 use serde_json::{Value, json};
 
+use super::claimed_log::{ClaimedLog, foretell, image};
 use super::progress::Progress;
-use super::told::{Told, foretell, image};
 use super::{completeness, partitions, resolved, tell_unserved, warn_if_in_use};
 
 /// Check that a node's data, or a backup of it, is complete and undamaged.
@@ -103,7 +103,7 @@ impl Verify {
         dir: &Path,
         partitions: &[PartitionPath],
         output: &mut Output,
-    ) -> Result<Option<BTreeMap<String, Told>>, Failure> {
+    ) -> Result<Option<BTreeMap<String, ClaimedLog>>, Failure> {
         let disk = reactor.disk();
         let Some((dir, all)) = data_directory(reactor, dir).await? else {
             let dir = dir.display();
@@ -205,7 +205,7 @@ impl Output {
         &mut self,
         partition: &PartitionPath,
         report: &LogReport,
-        told: Option<&Told>,
+        told: Option<&ClaimedLog>,
     ) -> Result<(), Failure> {
         let is_harmless = |it: &&Problem| matches!(it.remedy, Remedy::Start | Remedy::Nothing);
         let harmless = report.problems.iter().filter(is_harmless).count() as u64;
@@ -221,7 +221,7 @@ impl Output {
         if more > 0 {
             self.sentences.push(format!("and {more} more in {}", partition.path.display()));
         }
-        if let Some(stray) = told.and_then(Told::stray_sentence) {
+        if let Some(stray) = told.and_then(ClaimedLog::stray_sentence) {
             self.sentences.push(format!("{}: {stray}", partition.path.display()));
         }
         Ok(())
@@ -283,7 +283,7 @@ fn sentence(problem: &Problem) -> String {
     format!("{problem}; {}", problem.remedy)
 }
 
-fn log_json(partition: &PartitionPath, report: &LogReport, told: Option<&Told>) -> Value {
+fn log_json(partition: &PartitionPath, report: &LogReport, told: Option<&ClaimedLog>) -> Value {
     let problem = |problem: &Problem| {
         json!({
             "file": problem.path.display().to_string(),
@@ -303,7 +303,7 @@ fn log_json(partition: &PartitionPath, report: &LogReport, told: Option<&Told>) 
         "first_offset": report.offsets.map(|(first, _)| first.0),
         "end_offset": report.offsets.map(|(_, end)| end.0),
         "problem_count": report.problem_count,
-        "stray": told.and_then(Told::is_stray),
+        "stray": told.and_then(ClaimedLog::is_stray),
         "problems": report.problems.iter().map(problem).collect::<Vec<_>>(),
     })
 }

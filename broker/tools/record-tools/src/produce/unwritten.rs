@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use ringlane_client::{Error, FailedRecords, Refusal};
+use ringlane_client::{Error, ErrorResponse, FailedRecords};
 use ringlane_command::failure::Failure;
 use ringlane_wire::ErrorCode;
 
@@ -68,7 +68,7 @@ impl Sent<'_> {
             _ => return error.clone().into(),
         };
         let told = match error {
-            Error::Refused(Refusal { message: Some(message), .. }) => format!(" ({message})"),
+            Error::Refused(ErrorResponse { message: Some(message), .. }) => format!(" ({message})"),
             _ => String::new(),
         };
         Failure::Failed(format!(

@@ -281,7 +281,7 @@ impl Simulation {
         self.world.with_host(host, |host| host.shard_count = shards);
     }
 
-    // The disk from outside, past all faults and at once: for stories and oracles.
+    // The disk from outside, past all faults and at once: for scenarios and oracles.
 
     /// The paths of all files on the disk of `host`, in order.
     pub fn files(&self, host: HostId) -> Vec<String> {

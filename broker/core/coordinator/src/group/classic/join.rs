@@ -5,7 +5,7 @@ use super::persist::{OnPersisted, Persist, StaticMemberReplaced};
 use super::state::{ClassicGroup, GroupState, Turn};
 use crate::group::config::NEW_MEMBER_JOIN_TIMEOUT;
 use crate::group::config::millis;
-use crate::group::effects::{Answer, JoinRefused};
+use crate::group::effects::{JoinRefused, Response};
 use crate::group::error::GroupError;
 use crate::group::request::{JoinRequest, RequestToken};
 
@@ -13,7 +13,7 @@ impl Turn<'_> {
     /// Answers a JoinGroup with an error.
     pub(crate) fn refuse_join(&mut self, token: RequestToken, error: GroupError, member_id: &str) {
         let refused = JoinRefused { error, member_id: member_id.to_owned() };
-        self.answers.push(Answer::Join(token, Err(refused)));
+        self.answers.push(Response::Join(token, Err(refused)));
     }
 }
 
@@ -120,7 +120,7 @@ impl ClassicGroup {
             GroupState::Stable => unchanged && !self.is_leader(member_id),
         };
         if keeps_generation {
-            turn.answers.push(Answer::Join(request.token, Ok(self.joined(member_id, false))));
+            turn.answers.push(Response::Join(request.token, Ok(self.joined(member_id, false))));
         } else {
             self.update_member(member_id, request, turn);
             self.rebalance_or_complete_join(turn);

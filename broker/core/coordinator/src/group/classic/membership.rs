@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::member::{Member, distinct};
 use super::state::{ClassicGroup, Turn};
 use crate::group::config::millis;
-use crate::group::effects::{Answer, JoinRefused, Joined, JoinedMember};
+use crate::group::effects::{JoinRefused, Joined, JoinedMember, Response};
 use crate::group::error::GroupError;
 use crate::group::request::{JoinRequest, MemberIdentity, Protocol, RequestToken};
 
@@ -121,7 +121,7 @@ impl ClassicGroup {
     ) {
         if let Some(token) = self.take_awaiting_join(member_id) {
             let refused = JoinRefused { error, member_id: answered_id.to_owned() };
-            turn.answers.push(Answer::Join(token, Err(refused)));
+            turn.answers.push(Response::Join(token, Err(refused)));
         }
     }
 
@@ -129,14 +129,14 @@ impl ClassicGroup {
     pub(crate) fn refuse_sync(&mut self, member_id: &str, error: GroupError, turn: &mut Turn<'_>) {
         let member = self.members.get_mut(member_id);
         if let Some(token) = member.and_then(|m| m.awaiting_sync.take()) {
-            turn.answers.push(Answer::Sync(token, Err(error)));
+            turn.answers.push(Response::Sync(token, Err(error)));
         }
     }
 
     /// Answers a parked JoinGroup, if the member has one, with the generation.
     pub(crate) fn accept_join(&mut self, member_id: &str, skip: bool, turn: &mut Turn<'_>) {
         if let Some(token) = self.take_awaiting_join(member_id) {
-            turn.answers.push(Answer::Join(token, Ok(self.joined(member_id, skip))));
+            turn.answers.push(Response::Join(token, Ok(self.joined(member_id, skip))));
         }
     }
 

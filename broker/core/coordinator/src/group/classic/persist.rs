@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::member::Member;
 use super::state::{ClassicGroup, GroupState, Turn};
-use crate::group::effects::Answer;
+use crate::group::effects::Response;
 use crate::group::error::AppendError;
 use crate::group::records::{GroupMetadata, MemberMetadata};
 use crate::group::request::{Generation, Now, Protocol, RequestToken};
@@ -129,7 +129,7 @@ impl ClassicGroup {
         for id in ids {
             let token = self.members.get_mut(&id).and_then(|m| m.awaiting_sync.take());
             if let Some(token) = token {
-                turn.answers.push(Answer::Sync(token, Ok(self.synced(&id))));
+                turn.answers.push(Response::Sync(token, Ok(self.synced(&id))));
                 self.renew_session(&id, turn);
             }
         }
@@ -176,7 +176,7 @@ impl ClassicGroup {
             // Before version 9 a restarted leader is kept from assigning by being told of the
             // leader that it was.
             self.accept_join(new_id, false, turn);
-            if let Some(Answer::Join(_, Ok(joined))) = turn.answers.last_mut() {
+            if let Some(Response::Join(_, Ok(joined))) = turn.answers.last_mut() {
                 joined.members.clear();
                 joined.leader = replaced.leader_before.clone().unwrap_or_default();
             }

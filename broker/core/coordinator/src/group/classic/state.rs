@@ -8,7 +8,7 @@ use ringlane_reactor::Instant;
 use super::member::Member;
 use super::persist::Persist;
 use crate::group::config::GroupConfig;
-use crate::group::effects::Answer;
+use crate::group::effects::Response;
 use crate::group::request::{Generation, Now};
 
 /// Where a group stands.
@@ -115,7 +115,7 @@ pub(crate) struct ClassicGroup {
 pub(crate) struct Turn<'a> {
     pub(crate) now: Now,
     pub(crate) config: &'a GroupConfig,
-    pub(crate) answers: Vec<Answer>,
+    pub(crate) answers: Vec<Response>,
     pub(crate) persists: Vec<Persist>,
 }
 

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::persist::{OnPersisted, Persist};
 use super::state::{ClassicGroup, GroupState, Turn};
-use crate::group::effects::{Answer, Synced};
+use crate::group::effects::{Response, Synced};
 use crate::group::error::GroupError;
 use crate::group::request::SyncRequest;
 
@@ -15,14 +15,14 @@ impl ClassicGroup {
     pub(crate) fn sync(&mut self, request: &SyncRequest, turn: &mut Turn<'_>) {
         let token = request.token;
         if let Err(error) = self.validate_sync(request) {
-            turn.answers.push(Answer::Sync(token, Err(error)));
+            turn.answers.push(Response::Sync(token, Err(error)));
             return;
         }
         let member_id = request.identity.member_id.as_str();
         match self.state() {
             GroupState::Empty | GroupState::Dead => unreachable!("such a group has no members"),
             GroupState::PreparingRebalance => {
-                turn.answers.push(Answer::Sync(token, Err(GroupError::RebalanceInProgress)));
+                turn.answers.push(Response::Sync(token, Err(GroupError::RebalanceInProgress)));
             }
             GroupState::CompletingRebalance => {
                 self.refuse_sync(member_id, GroupError::RebalanceInProgress, turn);
@@ -36,7 +36,7 @@ impl ClassicGroup {
             }
             GroupState::Stable => {
                 self.mark_synced(member_id);
-                turn.answers.push(Answer::Sync(token, Ok(self.synced(member_id))));
+                turn.answers.push(Response::Sync(token, Ok(self.synced(member_id))));
             }
         }
     }

@@ -12,8 +12,8 @@ use crate::group::modern::{
     Context, Identity, JOIN_EPOCH, Kind, LEAVE_EPOCH, Member, MemberState, Profile,
 };
 use crate::group::{
-    Answer, Effects, Error, Generation, GroupError, GroupState, Groups, HeartbeatRequest,
-    JoinRefused, JoinRequest, Joined, LeaveOutcome, LeaveRequest, MemberIdentity, Now, Protocol,
+    Effects, Error, Generation, GroupError, GroupState, Groups, HeartbeatRequest, JoinRefused,
+    JoinRequest, Joined, LeaveOutcome, LeaveRequest, MemberIdentity, Now, Protocol, Response,
     SyncRequest, Synced, classic, events,
 };
 
@@ -44,7 +44,7 @@ pub(crate) fn join(groups: &mut Groups, request: &JoinRequest, now: Now) -> Effe
         let member_id = if error == GroupError::MemberIdRequired { member_id } else { "" };
         JoinRefused { error, member_id: member_id.to_owned() }
     });
-    let response = Answer::Join(request.token, result);
+    let response = Response::Join(request.token, result);
     groups.respond_after_records(&request.group_id, response, &mut effects);
     effects
 }
@@ -160,7 +160,7 @@ pub(crate) fn sync(groups: &mut Groups, request: &SyncRequest, now: Now) -> Effe
         group.renew_session(&request.identity.member_id, cx);
         Ok(synced)
     });
-    let response = Answer::Sync(request.token, result);
+    let response = Response::Sync(request.token, result);
     groups.respond_after_records(&request.group_id, response, &mut effects);
     effects
 }

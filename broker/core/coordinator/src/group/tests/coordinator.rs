@@ -90,7 +90,7 @@ impl Shell {
 
     fn deleted(&self, token: RequestToken) -> Result<(), GroupError> {
         match self.answers.get(&token) {
-            Some(Answer::Delete(_, result)) => *result,
+            Some(Response::Delete(_, result)) => *result,
             other => panic!("expected an answer, got {other:?}"),
         }
     }

@@ -8,8 +8,8 @@ use ringlane_batch::Offset;
 use ringlane_reactor::Instant;
 
 use crate::group::{
-    Answer, CommitPartition, CommitRequest, Generation, GroupConfig, Groups, HeartbeatRequest,
-    JoinRequest, MemberIdentity, Now, Protocol, RequestToken, SyncRequest, new_member_id,
+    CommitPartition, CommitRequest, Generation, GroupConfig, Groups, HeartbeatRequest, JoinRequest,
+    MemberIdentity, Now, Protocol, RequestToken, Response, SyncRequest, new_member_id,
 };
 
 fn join_request(identity: MemberIdentity, token: u64) -> JoinRequest {
@@ -36,7 +36,7 @@ fn join_sync_heartbeat_commit() {
 
     // Refused with the id to use (KIP-394), then parked.
     let effects = groups.join(&join_request(MemberIdentity::default(), 1), now);
-    let [Answer::Join(RequestToken(1), Err(refused))] = &effects.answers[..] else { panic!() };
+    let [Response::Join(RequestToken(1), Err(refused))] = &effects.answers[..] else { panic!() };
     let me = MemberIdentity { member_id: refused.member_id.clone(), instance_id: None };
     let effects = groups.join(&join_request(me.clone(), 2), now);
     assert!(effects.answers.is_empty(), "request 2 waits");
@@ -45,7 +45,7 @@ fn join_sync_heartbeat_commit() {
     assert_eq!(groups.next_deadline(), now.instant + Duration::from_secs(3));
     now.instant = groups.next_deadline();
     let effects = groups.tick(now);
-    let [Answer::Join(RequestToken(2), Ok(joined))] = &effects.answers[..] else { panic!() };
+    let [Response::Join(RequestToken(2), Ok(joined))] = &effects.answers[..] else { panic!() };
     assert_eq!(joined.leader, me.member_id);
 
     // The leader's assignment is appended; when that is reported, the SyncGroup is answered.
@@ -61,7 +61,7 @@ fn join_sync_heartbeat_commit() {
     let effects = groups.sync(&sync, now);
     assert!(effects.answers.is_empty(), "request 3 waits");
     let effects = groups.appended(effects.appends[0].id, Ok(Offset(0)), now);
-    let [Answer::Sync(RequestToken(3), Ok(synced))] = &effects.answers[..] else { panic!() };
+    let [Response::Sync(RequestToken(3), Ok(synced))] = &effects.answers[..] else { panic!() };
     assert_eq!(&synced.assignment[..], b"all");
 
     let generation = Generation(1);
@@ -87,6 +87,6 @@ fn join_sync_heartbeat_commit() {
     let effects = groups.commit(commit, now);
     assert_eq!(groups.committed("g", "orders", 0), None);
     let effects = groups.appended(effects.appends[0].id, Ok(Offset(0)), now);
-    assert!(matches!(&effects.answers[..], [Answer::Commit(RequestToken(4), Ok(_))]));
+    assert!(matches!(&effects.answers[..], [Response::Commit(RequestToken(4), Ok(_))]));
     assert_eq!(groups.committed("g", "orders", 0).map(|committed| committed.offset), Some(7));
 }

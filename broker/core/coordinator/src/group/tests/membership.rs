@@ -7,7 +7,7 @@ fn a_client_without_an_id_is_given_one_and_joins_with_it() {
     let mut shell = Shell::new();
     let request = shell.join_request(&client());
     let token = shell.send_join(&request);
-    let Some(Answer::Join(_, Err(refused))) = shell.answers.get(&token) else { panic!() };
+    let Some(Response::Join(_, Err(refused))) = shell.answers.get(&token) else { panic!() };
     assert_eq!(refused.error, GroupError::MemberIdRequired);
     assert_eq!(refused.member_id, request.new_member_id);
     assert_eq!(shell.state(), GroupState::Empty, "it is not a member yet");

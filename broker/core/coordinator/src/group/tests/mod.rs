@@ -32,7 +32,7 @@ const INITIAL_DELAY_MS: u64 = 3_000;
 struct Shell {
     groups: Groups,
     now: Now,
-    answers: BTreeMap<RequestToken, Answer>,
+    answers: BTreeMap<RequestToken, Response>,
     appends: VecDeque<Append>,
     /// In the log and not reported yet, each with the offset of its last record.
     written: VecDeque<(AppendId, Offset)>,
@@ -209,7 +209,7 @@ impl Shell {
     fn join(&mut self, client: &mut Client) -> RequestToken {
         let request = self.join_request(client);
         let token = self.send_join(&request);
-        let Some(Answer::Join(_, Err(refused))) = self.answers.get(&token) else { return token };
+        let Some(Response::Join(_, Err(refused))) = self.answers.get(&token) else { return token };
         if refused.error != GroupError::MemberIdRequired {
             return token;
         }
@@ -221,7 +221,7 @@ impl Shell {
     /// The answer to a JoinGroup, which tells the client its id and generation.
     fn joined(&mut self, token: RequestToken, client: &mut Client) -> Joined {
         match self.answers.get(&token) {
-            Some(Answer::Join(_, Ok(joined))) => {
+            Some(Response::Join(_, Ok(joined))) => {
                 client.identity.member_id.clone_from(&joined.member_id);
                 client.generation = joined.generation.0;
                 joined.clone()
@@ -232,7 +232,7 @@ impl Shell {
 
     fn join_error(&self, token: RequestToken) -> GroupError {
         match self.answers.get(&token) {
-            Some(Answer::Join(_, Err(refused))) => refused.error,
+            Some(Response::Join(_, Err(refused))) => refused.error,
             other => panic!("expected a refusal, got {other:?}"),
         }
     }
@@ -259,8 +259,8 @@ impl Shell {
 
     fn synced(&self, token: RequestToken) -> Result<&[u8], GroupError> {
         match self.answers.get(&token) {
-            Some(Answer::Sync(_, Ok(synced))) => Ok(&synced.assignment),
-            Some(Answer::Sync(_, Err(error))) => Err(*error),
+            Some(Response::Sync(_, Ok(synced))) => Ok(&synced.assignment),
+            Some(Response::Sync(_, Err(error))) => Err(*error),
             other => panic!("expected an answer, got {other:?}"),
         }
     }
@@ -330,7 +330,7 @@ impl Shell {
 
     fn commit_result(&self, token: RequestToken) -> Result<(), GroupError> {
         match self.answers.get(&token) {
-            Some(Answer::Commit(_, result)) => result.clone().map(|outcomes| {
+            Some(Response::Commit(_, result)) => result.clone().map(|outcomes| {
                 assert!(outcomes.iter().all(|o| o.error.is_none()), "{outcomes:?}");
             }),
             other => panic!("expected an answer, got {other:?}"),

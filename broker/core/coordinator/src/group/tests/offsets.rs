@@ -172,7 +172,7 @@ fn metadata_too_large_fails_its_partition_only() {
     let effects = shell.groups.commit(request, shell.now);
     shell.take(effects);
     shell.settle();
-    let Some(Answer::Commit(_, Ok(outcomes))) = shell.answers.get(&token) else { panic!() };
+    let Some(Response::Commit(_, Ok(outcomes))) = shell.answers.get(&token) else { panic!() };
     let errors: Vec<_> = outcomes.iter().map(|o| o.error).collect();
     assert_eq!(errors, [None, Some(GroupError::OffsetMetadataTooLarge)]);
     assert_eq!(shell.groups.all_committed(GROUP).count(), 1);
@@ -310,7 +310,7 @@ fn offsets_are_deleted_unless_members_need_them() {
         shell.take(effects);
         shell.settle();
         match shell.answers.remove(&token) {
-            Some(Answer::DeleteOffsets(_, result)) => result,
+            Some(Response::DeleteOffsets(_, result)) => result,
             other => panic!("expected an answer, got {other:?}"),
         }
     };

@@ -177,7 +177,7 @@ impl World {
     fn look(&mut self) {
         for (token, who) in &self.owners {
             match self.shell.answers.get(token) {
-                Some(Answer::Join(_, Ok(joined))) => {
+                Some(Response::Join(_, Ok(joined))) => {
                     let leader = &joined.leader;
                     // A restarted static leader of a Stable group goes by a new name.
                     let known = self.leaders.entry(joined.generation.0).or_insert(leader.clone());
@@ -192,7 +192,7 @@ impl World {
                         self.clients[*who].generation = joined.generation.0;
                     }
                 }
-                Some(Answer::Join(_, Err(refused)))
+                Some(Response::Join(_, Err(refused)))
                     if refused.error == GroupError::MemberIdRequired =>
                 {
                     self.clients[*who].identity.member_id.clone_from(&refused.member_id);

@@ -189,7 +189,7 @@ fn deletions_reach_open_transactions() {
     let effects = shell.groups.delete(token, GROUP, shell.now);
     shell.take(effects);
     shell.settle();
-    assert!(matches!(shell.answers.get(&token), Some(Answer::Delete(_, Ok(())))));
+    assert!(matches!(shell.answers.get(&token), Some(Response::Delete(_, Ok(())))));
     shell.end_transaction(ProducerId(7), true);
     assert!(shell.groups.list(&[], &[]).is_empty());
     let next = restarted(&shell, GroupConfig::default());

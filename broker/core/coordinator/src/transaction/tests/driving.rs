@@ -5,8 +5,8 @@ use ringlane_batch::{LeaderEpoch, PartitionIndex, ProducerId};
 use ringlane_reactor::Instant;
 
 use crate::transaction::{
-    AddRequest, Answer, EndRequest, InitRequest, Now, Partitions, RequestToken, TransactionConfig,
-    TransactionResult, TransactionVersion, Transactions,
+    AddRequest, EndRequest, InitRequest, Now, Partitions, RequestToken, Response,
+    TransactionConfig, TransactionResult, TransactionVersion, Transactions,
 };
 
 #[test]
@@ -26,7 +26,7 @@ fn init_add_commit_mark() {
     let effects = transactions.init(init, now);
     let effects = transactions.allocated(effects.producer_ids[0], Some(ProducerId(40)), now);
     let effects = transactions.appended(effects.appends[0].id, Ok(()), now);
-    let [Answer::Init(RequestToken(1), Ok(producer))] = effects.answers[..] else { panic!() };
+    let [Response::Init(RequestToken(1), Ok(producer))] = effects.answers[..] else { panic!() };
 
     // The partition's broker asks for this when the producer writes for the first time.
     let partitions: Partitions = [("orders", PartitionIndex(0))].into_iter().collect();
@@ -39,7 +39,7 @@ fn init_add_commit_mark() {
     };
     let effects = transactions.add(add, now);
     let effects = transactions.appended(effects.appends[0].id, Ok(()), now);
-    assert_eq!(effects.answers, [Answer::Add(RequestToken(2), Ok(()))]);
+    assert_eq!(effects.answers, [Response::Add(RequestToken(2), Ok(()))]);
 
     // The client is answered when the decision is stored, before the markers are written.
     let end = EndRequest {
@@ -51,7 +51,7 @@ fn init_add_commit_mark() {
     };
     let effects = transactions.end(end, now);
     let effects = transactions.appended(effects.appends[0].id, Ok(()), now);
-    assert!(matches!(effects.answers[..], [Answer::End(RequestToken(3), Ok(_))]));
+    assert!(matches!(effects.answers[..], [Response::End(RequestToken(3), Ok(_))]));
 
     // The markers go to the partitions' leaders. Each partition is reported, alone or with others.
     let markers = &effects.markers[0];

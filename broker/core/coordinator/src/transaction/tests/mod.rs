@@ -33,7 +33,7 @@ struct Shell {
     client_version: TransactionVersion,
     coordinator_epoch: i32,
     now: Now,
-    answers: BTreeMap<RequestToken, Answer>,
+    answers: BTreeMap<RequestToken, Response>,
     appends: VecDeque<Append>,
     producer_ids: VecDeque<ProducerIdRequest>,
     markers: Vec<Markers>,
@@ -198,7 +198,7 @@ impl Shell {
 
     fn initialized(&self, token: RequestToken) -> Result<Producer, TransactionError> {
         match self.answers.get(&token) {
-            Some(Answer::Init(_, result)) => *result,
+            Some(Response::Init(_, result)) => *result,
             other => panic!("expected an answer to InitProducerId, got {other:?}"),
         }
     }
@@ -225,7 +225,7 @@ impl Shell {
 
     fn added(&self, token: RequestToken) -> Result<(), TransactionError> {
         match self.answers.get(&token) {
-            Some(Answer::Add(_, result)) => *result,
+            Some(Response::Add(_, result)) => *result,
             other => panic!("expected an answer to AddPartitionsToTxn, got {other:?}"),
         }
     }
@@ -265,7 +265,7 @@ impl Shell {
 
     fn ended(&self, token: RequestToken) -> Result<Producer, TransactionError> {
         match self.answers.get(&token) {
-            Some(Answer::End(_, result)) => *result,
+            Some(Response::End(_, result)) => *result,
             other => panic!("expected an answer to EndTxn, got {other:?}"),
         }
     }

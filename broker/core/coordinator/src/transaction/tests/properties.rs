@@ -148,7 +148,7 @@ struct World {
     coordinator_epoch: i32,
     instances: Vec<Instance>,
     requests: BTreeMap<RequestToken, Sent>,
-    answers: BTreeMap<RequestToken, Answer>,
+    answers: BTreeMap<RequestToken, Response>,
     /// The requests that this coordinator has to answer.
     unanswered: BTreeSet<RequestToken>,
     /// The instance that was told of the highest epoch, by transactional id.
@@ -219,11 +219,11 @@ impl World {
     }
 
     /// A fenced producer gets no success. Whoever got a new epoch fences the others.
-    fn check_answer(&mut self, answer: &Answer) {
+    fn check_answer(&mut self, answer: &Response) {
         let Sent { who, life, request, is_new, is_fenced } = self.requests[&answer.token()];
         let is_success = match answer {
-            Answer::Init(_, result) | Answer::End(_, result) => result.is_ok(),
-            Answer::Add(_, result) => result.is_ok(),
+            Response::Init(_, result) | Response::End(_, result) => result.is_ok(),
+            Response::Add(_, result) => result.is_ok(),
         };
         assert!(!(is_success && is_fenced), "a fenced producer does nothing: {request:?}");
         if is_success && is_new {
@@ -324,8 +324,8 @@ impl World {
         let Some(answer) = self.answers.get(&token).cloned() else { return };
         self.instances[who].asked = None;
         let result = match answer {
-            Answer::Init(_, result) | Answer::End(_, result) => result.map(Some),
-            Answer::Add(_, result) => result.map(|()| None),
+            Response::Init(_, result) | Response::End(_, result) => result.map(Some),
+            Response::Add(_, result) => result.map(|()| None),
         };
         match (result, request) {
             (Ok(_), Request::Add { producer, partition }) => self.write(who, producer, partition),
@@ -437,11 +437,11 @@ impl World {
         self.appends.clear();
         self.wishes.clear();
         let refused = self.core.take().unwrap().unload();
-        let refused: BTreeSet<RequestToken> = refused.iter().map(Answer::token).collect();
+        let refused: BTreeSet<RequestToken> = refused.iter().map(Response::token).collect();
         assert_eq!(refused, std::mem::take(&mut self.unanswered), "everybody is told");
         for token in refused {
             // As if the broker had said NOT_COORDINATOR.
-            self.answers.insert(token, Answer::Add(token, Err(TransactionError::NotCoordinator)));
+            self.answers.insert(token, Response::Add(token, Err(TransactionError::NotCoordinator)));
         }
         let mut replay = Replay::new();
         for record in self.log.iter().flatten() {

@@ -51,6 +51,6 @@ fn whoever_waits_is_told_to_look_for_the_coordinator() {
     let also_waits = shell.send_init(other);
     let answers = shell.transactions.unload();
     let refusal = TransactionError::NotCoordinator;
-    let expected = [Answer::Init(also_waits, Err(refusal)), Answer::Add(waits, Err(refusal))];
+    let expected = [Response::Init(also_waits, Err(refusal)), Response::Add(waits, Err(refusal))];
     assert_eq!(answers, expected);
 }

@@ -211,7 +211,7 @@ impl World {
         let effects = self.shell.groups.delete(token, GROUP, self.shell.now);
         self.shell.take(effects);
         self.shell.settle_with(result);
-        let Answer::Delete(_, result) = self.shell.answers[&token] else { unreachable!() };
+        let Response::Delete(_, result) = self.shell.answers[&token] else { unreachable!() };
         result
     }
 

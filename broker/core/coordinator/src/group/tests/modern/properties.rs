@@ -96,7 +96,7 @@ impl Run {
         for (index, (token, result)) in std::mem::take(&mut self.pending) {
             match (self.world.shell.answers.get(&token), result) {
                 (None, result) => _ = self.pending.insert(index, (token, result)),
-                (Some(Answer::Commit(_, Err(_))), _) => {}
+                (Some(Response::Commit(_, Err(_))), _) => {}
                 (_, Ok(response)) => self.members[index].adopt(response),
                 (_, Err(_)) => self.reset(index),
             }

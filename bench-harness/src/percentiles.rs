@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 pub type Latencies = Histogram<u64>;
 
 /// Of the histograms: a percentile is right within one part in a thousand.
-pub const SIGNIFICANT_DIGITS: u8 = 3;
+pub(crate) const SIGNIFICANT_DIGITS: u8 = 3;
 
 /// An empty histogram. It grows with what is recorded.
 pub fn latencies() -> Latencies {
@@ -22,7 +22,7 @@ pub fn latencies() -> Latencies {
 }
 
 /// The percentiles that are told.
-pub const QUANTILES: [(&str, f64); 5] =
+pub(crate) const QUANTILES: [(&str, f64); 5] =
     [("p50", 0.5), ("p90", 0.9), ("p99", 0.99), ("p99.9", 0.999), ("p99.99", 0.9999)];
 
 /// Percentiles of latencies in µs. All zero when there were none.
@@ -75,7 +75,7 @@ pub type Intervals<'a> = &'a [(Duration, Duration, &'a Latencies)];
 
 /// An interval log of version 2: histograms compressed, times relative to `start_ms` (since the epoch), the largest value of
 /// each line in ms.
-pub fn interval_log(what: &str, start_ms: i64, intervals: Intervals<'_>) -> Vec<u8> {
+pub(crate) fn interval_log(what: &str, start_ms: i64, intervals: Intervals<'_>) -> Vec<u8> {
     const NANOS_PER_MS: f64 = 1e6;
     let in_memory = "a log in memory can be written";
     let start = UNIX_EPOCH + Duration::from_millis(start_ms.unsigned_abs());

@@ -86,7 +86,7 @@ impl HostCpu {
     }
 
     /// The share of the time since `earlier` that was stolen.
-    pub fn steal_since(self, earlier: Self) -> f64 {
+    pub(crate) fn steal_since(self, earlier: Self) -> f64 {
         let total = self.total.saturating_sub(earlier.total);
         self.steal.saturating_sub(earlier.steal) as f64 / total.max(1) as f64
     }

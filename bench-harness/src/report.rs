@@ -24,7 +24,7 @@ impl Colors {
     }
 
     /// What needs care.
-    pub fn yellow(self, text: &str) -> String {
+    pub(crate) fn yellow(self, text: &str) -> String {
         self.paint(33, text)
     }
 }

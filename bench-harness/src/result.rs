@@ -176,7 +176,7 @@ impl Records {
 
 impl RunResult {
     /// A sentence where the tail of what was measured is the machine's own.
-    pub fn machine_sentence(&self) -> Option<String> {
+    pub(crate) fn machine_sentence(&self) -> Option<String> {
         self.machine?.sentence(&self.produce_latency_us)
     }
 

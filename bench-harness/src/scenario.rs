@@ -225,17 +225,17 @@ impl Scenario {
     }
 
     /// How often every record is read: by each reader and each group.
-    pub fn streams_of_readers(&self) -> u32 {
+    pub(crate) fn streams_of_readers(&self) -> u32 {
         self.readers.saturating_add(self.groups)
     }
 
     /// Whether someone reads at the tail, while late readers catch up.
-    pub fn has_tail_reader(&self) -> bool {
+    pub(crate) fn has_tail_reader(&self) -> bool {
         self.late_readers < self.streams_of_readers()
     }
 
     /// Records of the history in each partition.
-    pub fn history_records(&self) -> u64 {
+    pub(crate) fn history_records(&self) -> u64 {
         let (shortest, longest) = self.record_size.range();
         let partition_bytes = self.history.0.div_ceil(u64::from(self.partitions));
         partition_bytes.div_ceil((shortest + longest).div_ceil(2))
@@ -247,12 +247,12 @@ impl Scenario {
     }
 
     /// Pairs of a partition and a producer.
-    pub fn stream_count(&self) -> u64 {
+    pub(crate) fn stream_count(&self) -> u64 {
         self.partition_count() * u64::from(self.producers)
     }
 
     /// Whether records come by the clock, not when the target is ready.
-    pub fn is_open_loop(&self) -> bool {
+    pub(crate) fn is_open_loop(&self) -> bool {
         self.rate != Rate::Max
     }
 

@@ -48,7 +48,7 @@ impl Search {
     }
 
     /// The rate to try; none when the search is over.
-    pub fn next_rate(&self) -> Option<f64> {
+    pub(crate) fn next_rate(&self) -> Option<f64> {
         match (self.held, self.failed, self.steps) {
             (_, _, Steps::Listed) => None,
             (None, None, _) => Some(self.start),
@@ -75,7 +75,7 @@ impl Search {
         (failed / held > 1.0 + self.precision && held < rate && rate < failed).then_some(rate)
     }
 
-    /// Takes in whether the rate of [`Self::next_rate`] held.
+    /// Takes in whether the rate of `Self::next_rate` held.
     pub fn tried(&mut self, holds: bool) {
         if let Some(rate) = self.next_rate() {
             self.record(rate, holds);

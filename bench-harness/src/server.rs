@@ -44,7 +44,7 @@ impl Sample {
     }
 
     /// [`Self::take`] with the switches, which means a look at every thread.
-    pub async fn take_whole(reactor: &Reactor, pid: u32) -> Option<Self> {
+    pub(crate) async fn take_whole(reactor: &Reactor, pid: u32) -> Option<Self> {
         let sample = Self::take(reactor, pid)?;
         let threads = reactor.disk().list(&PathBuf::from(format!("/proc/{pid}/task"))).await;
         let threads = threads.unwrap_or_default();

@@ -82,7 +82,7 @@ impl Live {
     }
 
     /// [`Self::new`], but nothing in a log, where the end of each run is told anyway.
-    pub fn only_on_terminal(name: &str) -> Self {
+    pub(crate) fn only_on_terminal(name: &str) -> Self {
         if io::stderr().is_terminal() { Self::new(name) } else { Self::quiet() }
     }
 

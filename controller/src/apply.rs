@@ -32,10 +32,10 @@ use crate::record::RecordKind;
 use scope::Scope;
 
 /// How many producer ids a block holds (KIP-360's manager: `ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE`).
-pub const PRODUCER_ID_BLOCK_SIZE: i32 = 1000;
+pub(crate) const PRODUCER_ID_BLOCK_SIZE: i32 = 1000;
 
 /// How many partitions one command may create: Kafka's bound on the records of an operation.
-pub const PARTITIONS_PER_COMMAND_MAX: usize = 10_000;
+pub(crate) const PARTITIONS_PER_COMMAND_MAX: usize = 10_000;
 
 /// Applies `command`, the entry of Raft index `version`: the next image, and what became of the command. A refused command
 /// leaves everything but the version as it was.

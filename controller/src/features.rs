@@ -23,7 +23,7 @@ impl MetadataLevel {
     /// Distrusts replicas that are down or faulty, or crashed before their topic was durable.
     pub const V4: Self = Self(4);
     /// Holds automatic unclean elections to stricter conditions.
-    pub const V5: Self = Self(5);
+    pub(crate) const V5: Self = Self(5);
     /// Spreads each topic's leaders over the cores, and gives a partition's replicas equal cores.
     pub const V6: Self = Self(6);
     /// Adds quorum commit.
@@ -31,7 +31,7 @@ impl MetadataLevel {
     /// A leader that shuts down hands over, and a new one does not wait for replicas that are down.
     pub const V8: Self = Self(8);
     /// Places new replicas on the brokers that have the fewest, also in racks that are down.
-    pub const V9: Self = Self(9);
+    pub(crate) const V9: Self = Self(9);
     /// Nodes ignore earlier releases, which may be restored copies, and renew a bucket's claim.
     /// A topic can keep to a few shards, and a controller can have dynamic settings.
     pub const V10: Self = Self(10);

@@ -41,10 +41,9 @@ mod unsynced;
 /// The directory of the controller's data, in one of a broker's log directories.
 pub const DIRECTORY_NAME: &str = "__cluster_metadata-0";
 
-pub use apply::{
-    AFTER_CRASH, AFTER_STOP, BEGAN, PARTITIONS_PER_COMMAND_MAX, PRODUCER_ID_BLOCK_SIZE, apply,
-    apply_extension,
-};
+pub(crate) use apply::PARTITIONS_PER_COMMAND_MAX;
+pub(crate) use apply::PRODUCER_ID_BLOCK_SIZE;
+pub use apply::{AFTER_CRASH, AFTER_STOP, BEGAN, apply, apply_extension};
 pub use balancing::{ALL_CORDONED, BalanceAction, BalanceStep, BrokerMode, is_cordoned};
 pub use command::{
     BrokerRegistration, Command, ConfigAlteration, ConfigChange, ConfigResource, CoreMove,

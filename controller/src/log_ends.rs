@@ -52,7 +52,7 @@ pub struct StaleReplicas {
     pub partitions: Vec<PartitionId>,
 }
 
-/// A [`RecordKind::ELECTIONS`] record. It exists only while its partition has no leader.
+/// A `RecordKind::ELECTIONS` record. It exists only while its partition has no leader.
 #[derive(Archive, Serialize, Deserialize, Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Election {
     pub(crate) id: PartitionId,

@@ -20,19 +20,19 @@ impl RecordKind {
     /// The [`crate::NodeFeatures`] of each node, by big-endian `node.id`.
     pub const NODE_FEATURES: Self = Self(2);
     /// The reported log ends of each leaderless partition, by topic id and big-endian index.
-    pub const ELECTIONS: Self = Self(3);
+    pub(crate) const ELECTIONS: Self = Self(3);
     /// The highest replication factor that a [`crate::Growth`] has reached, by topic id.
-    pub const GROWN_TOPICS: Self = Self(4);
+    pub(crate) const GROWN_TOPICS: Self = Self(4);
     /// Empty markers of the topics that have the default replication factor and can still grow, by
     /// their present factor (one byte) and topic id.
-    pub const GROWING_TOPICS: Self = Self(5);
+    pub(crate) const GROWING_TOPICS: Self = Self(5);
     /// By name: when a topic was deleted that kept records longer than the brokers' defaults do,
     /// and its settings for that.
     pub const DELETED_TOPICS: Self = Self(6);
     /// The ids of the topics that were deleted last, 256 in each record, by a big-endian number.
-    pub const DELETED_TOPIC_IDS: Self = Self(7);
+    pub(crate) const DELETED_TOPIC_IDS: Self = Self(7);
     /// The [`crate::ReplicaFault`]s of each core.
-    pub const REPLICA_FAULTS: Self = Self(10);
+    pub(crate) const REPLICA_FAULTS: Self = Self(10);
     /// By big-endian broker id: the id (16 bytes) and generation (u64) of each log directory.
     pub const DIRECTORY_GENERATIONS: Self = Self(11);
     /// By big-endian broker id and topic id: the image version (u64) of a
@@ -45,7 +45,7 @@ impl RecordKind {
     /// unreplicated log that waits for a missing directory.
     pub const AWAITED_DIRECTORIES: Self = Self(14);
     /// By topic id and big-endian index: the [`crate::slack_of`] a partition, if it is above 0.
-    pub const COMMIT_SLACK: Self = Self(15);
+    pub(crate) const COMMIT_SLACK: Self = Self(15);
     /// By big-endian broker id: the generation (u64) of its directories, whether it had logs that
     /// nothing had confirmed since a crash (u8), and the ids of the brokers that were down.
     pub const ABSENT_BROKERS: Self = Self(16);
@@ -84,7 +84,7 @@ impl RecordKind {
     /// The settings that each group overrides, by group id.
     pub const GROUP_CONFIGS: Self = Self(28);
     /// The [`crate::BrokerMode`] (one byte) of brokers, by big-endian id.
-    pub const BROKER_MODES: Self = Self(36);
+    pub(crate) const BROKER_MODES: Self = Self(36);
     /// The balancer's `state` and `findings`, as JSON, and its marks of throttled reassignments.
     pub const BALANCER: Self = Self(37);
     /// The committed remote state of each tiered partition, by topic id and big-endian index.

@@ -372,7 +372,7 @@ impl Journal {
         self.0.state.borrow().waiting_for_file
     }
 
-    /// Returns whether the journal has nothing to write. [`Journal::became_idle`] rings when that
+    /// Returns whether the journal has nothing to write. `Journal::became_idle` rings when that
     /// starts.
     pub fn is_idle(&self) -> bool {
         !self.0.state.borrow().committing
@@ -380,7 +380,7 @@ impl Journal {
 
     /// Rings when the journal has nothing more to write. Ask [`Journal::is_idle`] after calling
     /// this and before awaiting it.
-    pub fn became_idle(&self) -> Notified {
+    pub(crate) fn became_idle(&self) -> Notified {
         self.0.became_idle.notified()
     }
 

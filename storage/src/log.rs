@@ -126,7 +126,7 @@ impl Log {
 
     /// Returns the end of the segments that are complete, on disk, and never written again.
     /// Compaction may replace them. It is at most the recovery point.
-    pub fn sealed_end(&self) -> Offset {
+    pub(crate) fn sealed_end(&self) -> Offset {
         let state = self.0.state.borrow();
         state.checkpoint.recorded_segment().min(state.offsets().recovery_point.offset())
     }

@@ -26,7 +26,7 @@ impl CpuSet {
     }
 
     /// What a mask says: groups of 32 bits in hexadecimal, the highest first; `None` for what is none.
-    pub fn parse_mask(text: &str) -> Option<Self> {
+    pub(crate) fn parse_mask(text: &str) -> Option<Self> {
         let mut cpus = BTreeSet::new();
         let text = text.trim();
         if text.is_empty() || text.len() > CPUS_MAX {

@@ -55,7 +55,7 @@ impl Host {
     }
 
     /// Whether some core runs more than one CPU.
-    pub fn has_smt(&self) -> bool {
+    pub(crate) fn has_smt(&self) -> bool {
         self.cores.iter().any(|core| core.cpus.len() > 1)
     }
 

@@ -173,13 +173,13 @@ impl Root {
     }
 
     /// The last component of what a symbolic link names.
-    pub fn link_name(&self, path: &str) -> Option<String> {
+    pub(crate) fn link_name(&self, path: &str) -> Option<String> {
         let target = fs::read_link(self.place(path)).ok()?;
         Some(target.file_name()?.to_str()?.to_owned())
     }
 
     /// The names above and of the file that `path` is, once symbolic links are followed, from the root down.
-    pub fn real_names(&self, path: &str) -> Vec<String> {
+    pub(crate) fn real_names(&self, path: &str) -> Vec<String> {
         let place = self.resolve(path).unwrap_or_default();
         let inside = place.strip_prefix(&self.path).unwrap_or(Path::new(""));
         inside.iter().map(|name| name.to_string_lossy().into_owned()).collect()

@@ -171,12 +171,12 @@ pub fn measure(job: &Job) -> Result<Measured, String> {
 ///
 /// # Errors
 /// As [`measure`].
-pub fn measure_with(job: &Job, options: &Options) -> Result<Measured, String> {
+pub(crate) fn measure_with(job: &Job, options: &Options) -> Result<Measured, String> {
     let (ensemble, outcome) = ensemble(job, options)?;
     run(ensemble, &outcome)
 }
 
-/// Like [`measure_with`], while `fault` happens to the process `pid`.
+/// Like `measure_with`, while `fault` happens to the process `pid`.
 pub(crate) fn measure_through(
     job: &Job,
     options: &Options,

@@ -111,7 +111,7 @@ impl Entry {
     }
 
     /// The kind of host: figures of different kinds are not on one line of a plot.
-    pub fn kind_of_host(&self) -> String {
+    pub(crate) fn kind_of_host(&self) -> String {
         let HostFacts { cpu_model, cpus, memory_mib, .. } = &self.host;
         format!("{cpus} CPUs ({cpu_model}), {} GiB", (*memory_mib as f64 / 1024.0).round())
     }
@@ -143,7 +143,7 @@ pub fn append(text: &str, entry: &Entry) -> String {
 }
 
 /// The kinds of host in `entries`, in the order in which they first come.
-pub fn kinds_of_host(entries: &[Entry]) -> Vec<String> {
+pub(crate) fn kinds_of_host(entries: &[Entry]) -> Vec<String> {
     first_of_each(entries.iter().map(Entry::kind_of_host))
 }
 

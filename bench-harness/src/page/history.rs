@@ -10,7 +10,7 @@ use crate::terminal::{micros, thousands};
 type Pick = fn(&Figures) -> Option<(f64, Option<(f64, f64)>)>;
 
 /// The page.
-pub fn history_page(entries: &[Entry]) -> String {
+pub(crate) fn history_page(entries: &[Entry]) -> String {
     let title = "Ringlane by commit";
     let mut body = format!("<h1>{title}</h1>\n{}", introduction(entries));
     for host in kinds_of_host(entries) {

@@ -36,8 +36,9 @@ use document::{STYLE, document, reloading_document};
 use text::escape;
 
 pub(crate) use diff::{diff_page, diff_png};
-pub use history::history_page;
-pub use paper::{page as paper_page, paper_pictures};
+pub(crate) use history::history_page;
+pub use paper::page as paper_page;
+pub(crate) use paper::paper_pictures;
 pub(crate) use pictures::report_pictures;
 pub(crate) use text::date;
 
@@ -132,7 +133,7 @@ pub(crate) fn picture_pngs(report: &Report) -> std::io::Result<Vec<Named>> {
 }
 
 /// The page of a sweep: latency by rate.
-pub fn sweep_page(results: &[RunResult], bound_us: f64, highest: Option<f64>) -> String {
+pub(crate) fn sweep_page(results: &[RunResult], bound_us: f64, highest: Option<f64>) -> String {
     let Some(first) = results.first() else { return document("Nothing was measured", "") };
     let title = format!("{}: latency by rate", first.target);
     let found = match highest {
@@ -185,7 +186,7 @@ fn sweep_chart(results: &[RunResult]) -> Chart<'static> {
 ///
 /// # Errors
 /// A sentence: no font, or nothing was measured.
-pub fn sweep_png(results: &[RunResult]) -> Result<Vec<u8>, String> {
+pub(crate) fn sweep_png(results: &[RunResult]) -> Result<Vec<u8>, String> {
     let target = results.first().map_or("", |first| &first.target);
     png::png(&format!("{target}: latency by rate"), &[sweep_figure(results)])
 }

@@ -112,7 +112,7 @@ const FIGURES: [Figure; 3] = [
 ];
 
 /// The charts as files of their own.
-pub fn paper_pictures(report: &Report) -> Vec<Named> {
+pub(crate) fn paper_pictures(report: &Report) -> Vec<Named> {
     let by_durability = report.rows.chunk_by(|one, other| one.durability == other.durability);
     let draw = |rows: &[Row]| -> Vec<Named> {
         let (durability, rows) = (&rows[0].durability, rows.iter().collect::<Vec<_>>());

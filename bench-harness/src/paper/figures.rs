@@ -52,7 +52,7 @@ pub struct PaperRow {
 const LESS_CONSUMED: Published = Published::Words("under a quarter of Kafka's");
 
 /// The paper's results.
-pub const PAPER: [PaperRow; 4] = [
+pub(crate) const PAPER: [PaperRow; 4] = [
     PaperRow {
         broker: "Kafka of 2011",
         batch: 1,

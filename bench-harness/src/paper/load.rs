@@ -39,7 +39,7 @@ impl Load {
     }
 
     /// Batches that may be unacknowledged.
-    pub fn batches_in_flight(&self) -> usize {
+    pub(crate) fn batches_in_flight(&self) -> usize {
         usize::try_from(WINDOW / self.batch).unwrap_or(1).max(1)
     }
 }

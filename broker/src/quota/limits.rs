@@ -135,7 +135,7 @@ impl Quotas {
     }
 
     /// Returns the limits of each user and client id.
-    pub fn by_entity(&self) -> BTreeMap<&QuotaEntity, Vec<(QuotaKind, f64)>> {
+    pub(crate) fn by_entity(&self) -> BTreeMap<&QuotaEntity, Vec<(QuotaKind, f64)>> {
         let mut all: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for ((kind, entity), limit) in &self.limits {
             all.entry(entity).or_default().push((*kind, *limit));

@@ -25,7 +25,8 @@ pub use accounts::Account;
 pub use bucket::Mutations;
 pub use limits::{Allowance, CLIENT_ID, IP, QuotaEntity, QuotaKind, QuotaName, Quotas, USER};
 pub use rate::{Rates, Windows, percentage};
-pub use stored::{key, quotas_in};
+pub use stored::key;
+pub(crate) use stored::quotas_in;
 pub use usage::Usage;
 
 use std::time::Duration;

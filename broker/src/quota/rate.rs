@@ -100,13 +100,13 @@ pub struct Rates {
 
 impl Rates {
     /// Returns the rates of produced or fetched bytes. Nothing was used yet.
-    pub fn of_bytes(windows: Windows) -> Self {
+    pub(crate) fn of_bytes(windows: Windows) -> Self {
         Self { windows, pause_max: Duration::MAX, accounts: Accounts::default() }
     }
 
     /// Returns the rates of request time, in percent of a core. One request costs no longer pause
     /// than a window, as its time is known only when it was spent.
-    pub fn of_request_time(windows: Windows) -> Self {
+    pub(crate) fn of_request_time(windows: Windows) -> Self {
         let pause_max = Duration::from_secs(u64::from(windows.seconds));
         Self { windows, pause_max, accounts: Accounts::default() }
     }
@@ -121,13 +121,13 @@ impl Rates {
 
     /// Notes that a client did not get `amount` after all: a fetch that is throttled is answered
     /// without records.
-    pub fn take_back(&mut self, allowance: &Allowance, amount: f64, now: Instant) {
+    pub(crate) fn take_back(&mut self, allowance: &Allowance, amount: f64, now: Instant) {
         self.accounts.meter(&allowance.account, now).record(-amount, self.windows, now);
     }
 
     /// Returns the most that a client can use at once without a pause. A fetch reads no more, or
     /// it would never succeed.
-    pub fn most_at_once(&self, allowance: &Allowance) -> f64 {
+    pub(crate) fn most_at_once(&self, allowance: &Allowance) -> f64 {
         allowance.limit * f64::from(self.windows.count - 1) * f64::from(self.windows.seconds)
     }
 }

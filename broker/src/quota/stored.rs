@@ -36,7 +36,7 @@ fn parse(parts: &[String]) -> Option<(QuotaKind, QuotaEntity)> {
 }
 
 /// Returns the quotas among the settings of all brokers. Those of later versions are left out.
-pub fn quotas_in(configs: &BTreeMap<String, String>) -> Quotas {
+pub(crate) fn quotas_in(configs: &BTreeMap<String, String>) -> Quotas {
     let mut quotas = Quotas::default();
     for (parts, limit) in stored_names::of_kind(configs, KIND) {
         if let Some(((kind, entity), limit)) = parse(&parts).zip(limit.parse().ok()) {

@@ -59,7 +59,7 @@ impl Usage {
     }
 
     /// Returns the most that a client may fetch at once.
-    pub fn most_fetched_at_once(&self, allowance: &Allowance) -> f64 {
+    pub(crate) fn most_fetched_at_once(&self, allowance: &Allowance) -> f64 {
         self.fetched.borrow().most_at_once(allowance)
     }
 

@@ -284,7 +284,7 @@ impl Client {
     }
 
     /// The connection for produce and fetch to `node` that is there and alive.
-    pub fn existing_connection(&self, node: NodeId) -> Option<Connection> {
+    pub(crate) fn existing_connection(&self, node: NodeId) -> Option<Connection> {
         self.0.pool.existing(Purpose::Data, &self.address_of(node).ok()?)
     }
 

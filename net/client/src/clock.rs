@@ -15,7 +15,7 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// An older step no longer matters to the default retention, so only `ringlane cluster clock`
 /// shows it.
-pub const RECENT_MS: i64 = 7 * 86_400_000;
+pub(crate) const RECENT_MS: i64 = 7 * 86_400_000;
 /// Recent steps that add up to less are not worth an operator's attention.
 const NOTABLE_MS: i64 = 60_000;
 

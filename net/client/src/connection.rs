@@ -315,7 +315,7 @@ impl Connection {
     ///
     /// # Errors
     /// As [`Self::start`].
-    pub fn start_unanswered<R: Request>(&self, request: &R) -> Result<Sent, Error> {
+    pub(crate) fn start_unanswered<R: Request>(&self, request: &R) -> Result<Sent, Error> {
         let version = self.version(R::API_KEY)?;
         let (_, number) = self.0.shared.queue(version, request)?;
         Ok(Sent { shared: self.0.shared.clone(), number, notified: None })

@@ -75,7 +75,7 @@ impl Unit {
     /// Minutes.
     pub const MINUTES: Self = Self::time(60 * SECOND_US, "minutes");
     /// Hours.
-    pub const HOURS: Self = Self::time(3600 * SECOND_US, "hours");
+    pub(crate) const HOURS: Self = Self::time(3600 * SECOND_US, "hours");
     /// Days.
     pub const DAYS: Self = Self::time(86_400 * SECOND_US, "days");
     /// Bytes.

@@ -14,7 +14,7 @@ pub struct ContainerLimits {
 }
 
 /// The limits of this process.
-pub fn container_limits() -> ContainerLimits {
+pub(crate) fn container_limits() -> ContainerLimits {
     below(Path::new("/")).rounded()
 }
 

@@ -327,13 +327,13 @@ impl Device {
     }
 
     /// Returns from how many bytes on a sync of their file should replace the journal. `None`
-    /// unless [`Device::prefers_writing_once`].
+    /// unless `Device::prefers_writing_once`.
     pub fn break_even_bytes(&self) -> Option<u64> {
         self.prefers_writing_once().then_some(BREAK_EVEN_BYTES)
     }
 
     /// Returns whether the device lacks the bandwidth to write the current appends twice.
-    pub fn prefers_writing_once(&self) -> bool {
+    pub(crate) fn prefers_writing_once(&self) -> bool {
         self.0.prefers_writing_once.get()
     }
 

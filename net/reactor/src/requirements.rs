@@ -27,10 +27,10 @@ pub const MEMLOCK_REMEDY: &str = "raise the limit with `ulimit -l unlimited`, Li
      `--ulimit memlock=-1` for a container";
 
 /// Descriptors of a process: what a start looks at together, and a first few connections.
-pub const FILES_PER_PROCESS: u64 = 128;
+pub(crate) const FILES_PER_PROCESS: u64 = 128;
 
 /// Descriptors of a shard itself: its rings, eventfds, listeners, and a first few files.
-pub const FILES_PER_SHARD: u64 = 64;
+pub(crate) const FILES_PER_SHARD: u64 = 64;
 
 /// Below this many descriptors a broker of ordinary size meets the limit.
 pub const FILES_WANTED: u64 = 65_536;
@@ -43,12 +43,12 @@ pub const FILES_REMEDY: &str = "raise the limit with `ulimit -n 1048576`, LimitN
 pub const IO_URING_DISABLED_WANTED: u32 = 0;
 
 /// The first kernel with DEFER_TASKRUN; multishot receive and buffer rings are older.
-pub const KERNEL_MIN: (u32, u32) = (6, 1);
+pub(crate) const KERNEL_MIN: (u32, u32) = (6, 1);
 
 /// What mends an older kernel.
 pub const OLD_KERNEL_REMEDY: &str = "boot Linux 6.1 or newer";
 
-/// Whether a kernel's release (uname(2)) is below [`KERNEL_MIN`]; one that cannot be read is not.
+/// Whether a kernel's release (uname(2)) is below `KERNEL_MIN`; one that cannot be read is not.
 pub fn is_too_old(release: &str) -> bool {
     is_older_than(release, KERNEL_MIN)
 }

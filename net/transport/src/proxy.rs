@@ -71,7 +71,7 @@ impl Proxy {
 
     /// Logs in to the proxy with HTTP Basic.
     #[must_use]
-    pub fn with_credentials(self, user: &str, password: &str) -> Self {
+    pub(crate) fn with_credentials(self, user: &str, password: &str) -> Self {
         let basic = format!("Basic {}", STANDARD.encode(format!("{user}:{password}")));
         Self { authorization: Some(Secret::new(basic)), ..self }
     }
@@ -90,7 +90,7 @@ impl Proxy {
     /// Adds hosts that are reached directly, as in Java's `http.nonProxyHosts`: separated by `|`,
     /// each a whole name that may begin or end with `*`.
     #[must_use]
-    pub fn with_non_proxy_hosts(mut self, list: &str) -> Self {
+    pub(crate) fn with_non_proxy_hosts(mut self, list: &str) -> Self {
         let entries = list.split('|').map(str::trim).filter(|entry| !entry.is_empty());
         self.no_proxy.extend(entries.map(str::to_ascii_lowercase));
         self

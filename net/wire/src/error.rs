@@ -60,7 +60,7 @@ pub enum DecodeErrorReason {
 impl DecodeError {
     /// Names the field in which the error occurred, unless an inner one is named already.
     #[must_use]
-    pub fn in_field(mut self, field: &'static str) -> DecodeError {
+    pub(crate) fn in_field(mut self, field: &'static str) -> DecodeError {
         self.field.get_or_insert(field);
         self
     }

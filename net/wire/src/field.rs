@@ -50,13 +50,13 @@ pub const fn between(min: i16, max: i16) -> FieldSpec {
 impl FieldSpec {
     /// Null is allowed in versions from `min` on.
     #[must_use]
-    pub const fn nullable_since(self, min: i16) -> FieldSpec {
+    pub(crate) const fn nullable_since(self, min: i16) -> FieldSpec {
         self.nullable_between(min, i16::MAX)
     }
 
     /// Null is allowed in versions from `min` to `max`, both included.
     #[must_use]
-    pub const fn nullable_between(mut self, min: i16, max: i16) -> FieldSpec {
+    pub(crate) const fn nullable_between(mut self, min: i16, max: i16) -> FieldSpec {
         self.nullable = Some(Versions { min, max });
         self
     }

@@ -7,7 +7,7 @@ use crate::reader::Reader;
 use crate::writer::Writer;
 
 /// Greatest length of a string in bytes; compact strings have it too, as in Kafka.
-pub const STRING_BYTES_MAX: usize = i16::MAX as usize;
+pub(crate) const STRING_BYTES_MAX: usize = i16::MAX as usize;
 
 macro_rules! fixed_size {
     ($($type:ty, $name:literal;)+) => {$(

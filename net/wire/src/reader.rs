@@ -3,11 +3,11 @@
 use crate::error::{DecodeError, DecodeErrorReason};
 
 /// Bytes of memory that the arrays of any message may take, however short it is.
-pub const ARRAY_BYTES_FREE: usize = 1 << 20;
+pub(crate) const ARRAY_BYTES_FREE: usize = 1 << 20;
 
 /// Bytes of memory that the arrays of a message may take beyond that, for each of its bytes. An honest element takes two to
 /// five times its wire form; one of empty strings, or a claim that the rest of the message does not fulfil, up to 40 times.
-pub const ARRAY_BYTES_PER_BYTE: usize = 8;
+pub(crate) const ARRAY_BYTES_PER_BYTE: usize = 8;
 
 /// Reads big-endian values from the front of a slice.
 #[derive(Debug, Clone)]

@@ -367,7 +367,7 @@ impl FetchResponseWriter {
         w.put_slice(&[0; 4]);
     }
 
-    /// Returns the parts of the frame, as [`Writer::finish_around`] does, and its error codes.
+    /// Returns the parts of the frame, as `Writer::finish_around` does, and its error codes.
     /// Versions before 16 omit `endpoints`.
     ///
     /// # Errors

@@ -69,7 +69,7 @@ impl Writer {
     }
 
     /// Appends `bytes`: by reference from [`SHARED_BYTES_MIN`] up, else as a copy.
-    pub fn put_shared(&mut self, bytes: Bytes) {
+    pub(crate) fn put_shared(&mut self, bytes: Bytes) {
         if bytes.len() < SHARED_BYTES_MIN {
             return self.put_slice(&bytes);
         }
@@ -78,8 +78,8 @@ impl Writer {
         self.done.push(Part::Shared(bytes));
     }
 
-    /// Leaves the place of `len` bytes that [`Writer::finish_around`] asks for.
-    pub fn put_elsewhere(&mut self, len: usize) {
+    /// Leaves the place of `len` bytes that `Writer::finish_around` asks for.
+    pub(crate) fn put_elsewhere(&mut self, len: usize) {
         self.end_current();
         self.done_bytes += len;
         self.done.push(Part::Elsewhere(len));
@@ -141,9 +141,9 @@ impl Writer {
         })
     }
 
-    /// The same, where `elsewhere` gives those that [`Writer::put_elsewhere`] left a place for, in order.
+    /// The same, where `elsewhere` gives those that `Writer::put_elsewhere` left a place for, in order.
     #[must_use]
-    pub fn finish_around<T: From<Bytes>>(
+    pub(crate) fn finish_around<T: From<Bytes>>(
         mut self,
         mut elsewhere: impl FnMut(usize) -> T,
     ) -> Vec<T> {

@@ -39,15 +39,15 @@ impl BatchHeader {
     /// i32: last offset minus base offset; compaction keeps it when it removes the last record.
     pub const LAST_OFFSET_DELTA: usize = 23;
     /// i64: what the records' timestamp deltas count from, or the delete horizon.
-    pub const BASE_TIMESTAMP: usize = 27;
+    pub(crate) const BASE_TIMESTAMP: usize = 27;
     /// i64: the largest timestamp of the records, or the time of the append.
     pub const MAX_TIMESTAMP: usize = 35;
     /// i64: producer id or -1.
     pub const PRODUCER_ID: usize = 43;
     /// i16: producer epoch or -1.
-    pub const PRODUCER_EPOCH: usize = 51;
+    pub(crate) const PRODUCER_EPOCH: usize = 51;
     /// i32: sequence of the first record or -1.
-    pub const BASE_SEQUENCE: usize = 53;
+    pub(crate) const BASE_SEQUENCE: usize = 53;
     /// i32: records in the batch.
     pub const RECORD_COUNT: usize = 57;
     /// Bytes of a header: where the records start.

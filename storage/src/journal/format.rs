@@ -161,7 +161,7 @@ impl GroupHeader {
     }
 
     /// Returns the bytes that the group takes in its file.
-    pub fn padded_bytes(&self) -> u64 {
+    pub(crate) fn padded_bytes(&self) -> u64 {
         u64::from(self.bytes).next_multiple_of(BLOCK_BYTES as u64)
     }
 

@@ -141,7 +141,7 @@ impl Reader {
     }
 
     /// Returns the journal's id: the one asked for, or found. `None` without any group.
-    pub fn journal_id(&self) -> Option<u64> {
+    pub(crate) fn journal_id(&self) -> Option<u64> {
         self.journal_id
     }
 
@@ -159,7 +159,7 @@ impl Reader {
     }
 
     /// Returns whether there is any group of this journal, even an old one.
-    pub fn has_own_groups(&self) -> bool {
+    pub(crate) fn has_own_groups(&self) -> bool {
         self.has_own_groups
     }
 

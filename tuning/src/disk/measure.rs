@@ -51,7 +51,7 @@ pub struct Measured {
 
 impl Measured {
     /// Durable writes of the smallest size, one at a time: what an idle broker's acknowledgement waits for.
-    pub fn smallest_durable(&self) -> Latency {
+    pub(crate) fn smallest_durable(&self) -> Latency {
         self.durable.first().map_or(Latency::default(), |&(_, _, latency)| latency)
     }
 }

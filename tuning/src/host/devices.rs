@@ -28,7 +28,7 @@ pub struct Nic {
 
 impl Nic {
     /// The interrupts of its queues.
-    pub fn queue_interrupts(&self) -> impl Iterator<Item = &Interrupt> {
+    pub(crate) fn queue_interrupts(&self) -> impl Iterator<Item = &Interrupt> {
         self.interrupts.iter().filter(|interrupt| interrupt.is_of_queue())
     }
 }

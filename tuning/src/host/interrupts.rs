@@ -24,7 +24,7 @@ const NO_QUEUES: [&str; 15] = [
 
 impl Interrupt {
     /// Whether a queue of packets or requests raises it.
-    pub fn is_of_queue(&self) -> bool {
+    pub(crate) fn is_of_queue(&self) -> bool {
         let name = self.name.to_ascii_lowercase();
         !NO_QUEUES.iter().any(|word| name.contains(word)) && !name.ends_with("q0_admin")
     }
@@ -37,7 +37,7 @@ impl Interrupt {
     }
 
     /// The file that says which CPUs take it.
-    pub fn affinity_file(&self) -> String {
+    pub(crate) fn affinity_file(&self) -> String {
         format!("/proc/irq/{}/smp_affinity_list", self.number)
     }
 }

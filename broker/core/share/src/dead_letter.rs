@@ -12,7 +12,7 @@ use ringlane_batch::{
 use crate::DECOMPRESSED_BYTES_MAX;
 
 /// The header that says why a dead letter lacks the copy of its record.
-pub const NOT_COPIED_HEADER: &str = "__dlq.errors.not.copied";
+pub(crate) const NOT_COPIED_HEADER: &str = "__dlq.errors.not.copied";
 const HEADER_PREFIX: &[u8] = b"__dlq.errors.";
 
 /// Why a record was given up.
@@ -160,7 +160,7 @@ impl<'a> DeadLetters<'a> {
         self.add_without_copy(end, "deleted");
     }
 
-    /// Adds the dead letters before `end`, with `reason` in [`NOT_COPIED_HEADER`].
+    /// Adds the dead letters before `end`, with `reason` in `NOT_COPIED_HEADER`.
     pub fn add_without_copy(&mut self, end: Offset, reason: &str) {
         while self.next_offset().is_some_and(|next| next < end) {
             self.add(None, Some(reason));

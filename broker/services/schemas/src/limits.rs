@@ -9,7 +9,7 @@ use serde::Serialize;
 use crate::error::{Result, SchemaError, invalid};
 
 /// The longest text of one schema, in bytes.
-pub const MAX_SCHEMA_BYTES: usize = 1 << 20;
+pub(crate) const MAX_SCHEMA_BYTES: usize = 1 << 20;
 /// The most schemas that one schema refers to, directly or not.
 pub const MAX_REFERENCES: usize = 1000;
 /// The longest payload, and the longest JSON that one is encoded from or decoded to, in bytes.

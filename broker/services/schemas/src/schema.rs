@@ -218,11 +218,11 @@ impl Schema {
 
     /// Like [`Self::decode`], but fails once the JSON exceeds `max_bytes`. This also bounds the
     /// time, which a small payload with many empty values could otherwise prolong.
-    pub fn decode_within(&self, payload: &[u8], max_bytes: usize) -> Result<String> {
+    pub(crate) fn decode_within(&self, payload: &[u8], max_bytes: usize) -> Result<String> {
         self.convert(payload, limits::Output::new(max_bytes), None)
     }
 
-    /// Like [`Self::decode_within`], but applies `logical`. A value that its logical type forbids
+    /// Like `Self::decode_within`, but applies `logical`. A value that its logical type forbids
     /// appears as the underlying type.
     pub fn decode_logical(
         &self,
@@ -236,7 +236,7 @@ impl Schema {
         self.convert(payload, out, logical)
     }
 
-    /// Like [`Self::decode_within`], but with the Protobuf fields that have their default value, as
+    /// Like `Self::decode_within`, but with the Protobuf fields that have their default value, as
     /// Confluent's tools print them.
     pub fn decode_with_defaults(&self, payload: &[u8], max_bytes: usize) -> Result<String> {
         let mut out = limits::Output::new(max_bytes);

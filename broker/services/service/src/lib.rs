@@ -10,4 +10,5 @@ mod sessions;
 
 pub use cluster::{Cluster, Credentials, LoginError, LoginQuota, PasswordStamp};
 pub use guard::{Guard, Rejection, forwarded, public_authority};
-pub use sessions::{SESSION_HEADER, Session, Sessions};
+pub(crate) use sessions::SESSION_HEADER;
+pub use sessions::{Session, Sessions};

@@ -23,7 +23,7 @@ use tracing::{info, warn};
 use crate::cluster::{Cluster, Credentials, LoginError};
 
 /// The request header that carries a session's token.
-pub const SESSION_HEADER: &str = "x-ringlane-session";
+pub(crate) const SESSION_HEADER: &str = "x-ringlane-session";
 
 const SESSIONS_MAX: usize = 64;
 const SESSIONS_PER_USER_MAX: usize = 16;

@@ -46,7 +46,7 @@ pub fn read(unit: Unit, text: &str) -> Result<i64, AmountError> {
 }
 
 /// Returns the number that `value` means for the setting `key` if it has a unit, and says so.
-pub fn read_setting(key: &str, value: &str) -> Result<Option<i64>, AmountError> {
+pub(crate) fn read_setting(key: &str, value: &str) -> Result<Option<i64>, AmountError> {
     let number = in_unit_of_setting(key, value)?;
     // A plain retention is easily taken for days or hours.
     let plain = value.trim().parse().ok().filter(|_| key.contains("retention"));

@@ -90,7 +90,7 @@ impl Committer {
     ///
     /// # Errors
     /// As [`Self::fetch`].
-    pub async fn fetch_with_ids(
+    pub(crate) async fn fetch_with_ids(
         &self,
         topics: &BTreeMap<String, Vec<i32>>,
     ) -> Result<Vec<CommittedOffset>, Error> {

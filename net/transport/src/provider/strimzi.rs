@@ -14,7 +14,7 @@ use super::{Location, Login, ProviderEndpoint, Request, Text};
 use super::{basic, bearer, form, redirect, url_encode};
 
 /// The option that names the token endpoint.
-pub const TOKEN_URL: &str = "oauth.token.endpoint.uri";
+pub(crate) const TOKEN_URL: &str = "oauth.token.endpoint.uri";
 
 const TRUST_STORE: &str = "oauth.ssl.truststore.location";
 const TIMEOUT_SECONDS: u32 = 60;

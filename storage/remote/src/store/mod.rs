@@ -107,7 +107,7 @@ impl Store {
     /// Stores an object unless its key exists. Only a read tells which happened, because a retry
     /// may meet the object of its own first attempt.
     #[inline(never)]
-    pub fn put_if_absent<'a>(
+    pub(crate) fn put_if_absent<'a>(
         &'a self,
         key: &'a str,
         body: Bytes,

@@ -58,7 +58,7 @@ impl GroupBuilder {
     }
 
     /// Returns what the write will take.
-    pub fn padded_bytes(&self) -> usize {
+    pub(crate) fn padded_bytes(&self) -> usize {
         self.used.next_multiple_of(BLOCK_BYTES)
     }
 

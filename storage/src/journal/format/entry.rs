@@ -45,7 +45,7 @@ fn is_sync_payload(bytes: usize) -> bool {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum EntryKind {
     /// Write the payload, a batch, to the segment at the position. Without a batch, the segment
-    /// has the batches already, or most of them: see [`Entry::is_segment_sync`] and
+    /// has the batches already, or most of them: see `Entry::is_segment_sync` and
     /// [`Entry::remainder`].
     Batch,
     /// The log was cut: it ends at the entry's base offset, in its segment and at its position.
@@ -98,7 +98,7 @@ pub struct Entry<'a> {
 impl Entry<'_> {
     /// Returns whether this entry stands for batches that bypassed the journal. It says that the
     /// segment was synced up to the position, where the log ended at the base offset.
-    pub fn is_segment_sync(&self) -> bool {
+    pub(crate) fn is_segment_sync(&self) -> bool {
         self.head.kind == EntryKind::Batch && is_sync_payload(self.payload.len())
     }
 

@@ -167,7 +167,7 @@ impl Groups {
     }
 
     /// How many classic groups are in each state, for the metrics.
-    pub fn count_by_state(&self, state: GroupState) -> usize {
+    pub(crate) fn count_by_state(&self, state: GroupState) -> usize {
         let groups = self.entries.values().filter_map(|entry| entry.group.classic());
         groups.filter(|group: &&ClassicGroup| group.state() == state).count()
     }

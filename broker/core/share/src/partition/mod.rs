@@ -31,7 +31,9 @@ use spans::{Span, Spans, Status, UNBOUNDED};
 
 pub use acknowledge::{AcknowledgeType, Acknowledgements};
 pub use acquire::{Acquired, Acquisition};
-pub use policy::{DELAY_HEADER, DELIVER_AT_HEADER, Policy};
+pub(crate) use policy::DELAY_HEADER;
+pub(crate) use policy::DELIVER_AT_HEADER;
+pub use policy::Policy;
 pub use spans::Owner;
 
 /// Limits the ranges that wait for their dead letters, and so the size of the stored state.
@@ -206,7 +208,7 @@ impl SharePartition {
     }
 
     /// Like [`Self::given_up`], without the records that have expired.
-    pub fn dead_ranges(&self) -> impl Iterator<Item = DeadRange> {
+    pub(crate) fn dead_ranges(&self) -> impl Iterator<Item = DeadRange> {
         self.given_up().filter_map(|GivenUp { offsets, delivery_count, reason }| {
             Some(DeadRange { offsets, delivery_count, cause: reason.cause()? })
         })

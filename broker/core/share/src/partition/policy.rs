@@ -6,9 +6,9 @@ use ringlane_batch::Record;
 use ringlane_reactor::Instant;
 
 /// The header that delays a record by so many milliseconds after its timestamp.
-pub const DELAY_HEADER: &str = "ringlane-delay-ms";
+pub(crate) const DELAY_HEADER: &str = "ringlane-delay-ms";
 /// The header that delays a record until this time, in milliseconds since the Unix epoch.
-pub const DELIVER_AT_HEADER: &str = "ringlane-deliver-at";
+pub(crate) const DELIVER_AT_HEADER: &str = "ringlane-deliver-at";
 
 /// Keeps deadlines within the range of the clock.
 const WAIT_MAX: Duration = Duration::from_secs(100 * 365 * 86_400);

@@ -49,7 +49,7 @@ impl Topology {
     ///
     /// # Errors
     /// Why the topology can never run.
-    pub fn from_wire(topology: &wire::Topology<'_>) -> Result<Self, String> {
+    pub(crate) fn from_wire(topology: &wire::Topology<'_>) -> Result<Self, String> {
         let (mut subtopologies, mut readers) = (BTreeMap::new(), BTreeMap::new());
         for part in &topology.subtopologies {
             let id = part.subtopology_id;

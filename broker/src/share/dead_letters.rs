@@ -89,7 +89,7 @@ impl<'a> Writer<'a> {
             return Ok(());
         }
         let destination = Destination::find(shard, name, source.key.1).await?;
-        let mut letters = DeadLetters::of(self.envelope(&settings, &destination), ranges);
+        let mut letters = DeadLetters::new(self.envelope(&settings, &destination), ranges);
         let refused = self.refused.take().filter(|(offset, _)| *offset == first.start);
         if let Some((offset, reason)) = refused {
             letters.add_without_copy(offset.plus(1), reason);

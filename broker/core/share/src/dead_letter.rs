@@ -17,15 +17,6 @@ const HEADER_PREFIX: &[u8] = b"__dlq.errors.";
 
 /// Why a record was given up.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Cause {
-    /// A member rejected it.
-    Rejected,
-    /// Its last delivery failed.
-    DeliveryLimit,
-}
-
-/// Like [`Cause`], with the causes that Kafka does not have.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Reason {
     /// A member rejected it.
     Rejected,
@@ -44,17 +35,9 @@ impl Reason {
             Self::Expired => "Offset expired by retention.",
         }
     }
-
-    pub(crate) fn cause(self) -> Option<Cause> {
-        match self {
-            Self::Rejected => Some(Cause::Rejected),
-            Self::DeliveryLimit => Some(Cause::DeliveryLimit),
-            Self::Expired => None,
-        }
-    }
 }
 
-/// Like [`DeadRange`], for any [`Reason`].
+/// Records that need a dead letter.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct GivenUp {
     /// Their offsets.
@@ -63,27 +46,6 @@ pub struct GivenUp {
     pub delivery_count: i16,
     /// Why they were given up.
     pub reason: Reason,
-}
-
-impl From<DeadRange> for GivenUp {
-    fn from(DeadRange { offsets, delivery_count, cause }: DeadRange) -> Self {
-        let reason = match cause {
-            Cause::Rejected => Reason::Rejected,
-            Cause::DeliveryLimit => Reason::DeliveryLimit,
-        };
-        Self { offsets, delivery_count, reason }
-    }
-}
-
-/// Records that need a dead letter.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct DeadRange {
-    /// Their offsets.
-    pub offsets: Range<Offset>,
-    /// How often each was delivered.
-    pub delivery_count: i16,
-    /// Why they were given up.
-    pub cause: Cause,
 }
 
 /// What all dead letters of a batch have in common.
@@ -115,12 +77,7 @@ pub struct DeadLetters<'a> {
 
 impl<'a> DeadLetters<'a> {
     /// Starts a batch for `ranges`, which are in order.
-    pub fn new(envelope: Envelope<'a>, ranges: VecDeque<DeadRange>) -> Self {
-        Self::of(envelope, ranges.into_iter().map(GivenUp::from).collect())
-    }
-
-    /// Like [`Self::new`], for any [`Reason`].
-    pub fn of(envelope: Envelope<'a>, ranges: VecDeque<GivenUp>) -> Self {
+    pub fn new(envelope: Envelope<'a>, ranges: VecDeque<GivenUp>) -> Self {
         let builder = BatchBuilder::new(Codec::None);
         let mut this = Self { envelope, pending: ranges, included: Vec::new(), builder };
         while !envelope.copies_record && !envelope.copies_headers && !this.pending.is_empty() {

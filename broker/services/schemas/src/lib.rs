@@ -33,7 +33,6 @@ pub use error::SchemaError;
 pub use json::fit::event_time;
 pub use json::infer::Inference;
 pub use json_text::without_whitespace;
-pub(crate) use limits::MAX_SCHEMA_BYTES;
 pub use limits::{MAX_PAYLOAD_BYTES, MAX_REFERENCES};
 pub use protobuf::Numbering;
 pub use reference::Reference;

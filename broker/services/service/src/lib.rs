@@ -10,5 +10,4 @@ mod sessions;
 
 pub use cluster::{Cluster, Credentials, LoginError, LoginQuota, PasswordStamp};
 pub use guard::{Guard, Rejection, forwarded, public_authority};
-pub(crate) use sessions::SESSION_HEADER;
 pub use sessions::{Session, Sessions};

@@ -196,6 +196,7 @@ impl Simulation {
     }
 
     /// Runs until nothing is ready and nothing is going to happen (true), or `limit` is over (false).
+    #[cfg(test)]
     pub(crate) fn run_until_idle(&mut self, limit: Duration) -> bool {
         self.drive(limit, |_| None::<()>) == Err(Stopped::Idle)
     }

@@ -4,7 +4,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 
-use super::classic::{ClassicGroup, GroupState, Member};
+use super::classic::{GroupState, Member};
 use super::coordinator::Groups;
 use super::entry::{Group, View};
 use super::metadata::GroupType;
@@ -164,12 +164,6 @@ impl Groups {
             protocol: protocol.unwrap_or_default().to_owned(),
             members: group.members.values().map(|m| m.describe(protocol)).collect(),
         })
-    }
-
-    /// How many classic groups are in each state, for the metrics.
-    pub(crate) fn count_by_state(&self, state: GroupState) -> usize {
-        let groups = self.entries.values().filter_map(|entry| entry.group.classic());
-        groups.filter(|group: &&ClassicGroup| group.state() == state).count()
     }
 }
 

@@ -22,7 +22,7 @@ fn letters(envelope: Envelope, values: &[Option<&[u8]>]) -> Vec<(Option<Vec<u8>>
     }
     let source = source.finish(&BatchFields::default());
     let dead =
-        DeadRange { offsets: Offset(1)..Offset(4), delivery_count: 2, cause: Cause::Rejected };
+        GivenUp { offsets: Offset(1)..Offset(4), delivery_count: 2, reason: Reason::Rejected };
     let mut letters = DeadLetters::new(envelope, [dead].into());
     letters.copy_from(&BatchView::parse(&source).unwrap());
     let (batch, included) = letters.finish().unwrap();
@@ -70,7 +70,7 @@ fn a_batch_that_cannot_be_decoded_holds_back_no_dead_letter() {
     // The first byte after the header is the record's length.
     source[61] = 0x7e;
     let dead =
-        DeadRange { offsets: Offset(0)..Offset(2), delivery_count: 1, cause: Cause::Rejected };
+        GivenUp { offsets: Offset(0)..Offset(2), delivery_count: 1, reason: Reason::Rejected };
     let mut letters = DeadLetters::new(ENVELOPE, [dead].into());
     letters.copy_from(&BatchView::parse(&source).unwrap());
     assert_eq!(letters.next_offset(), Some(Offset(1)));

@@ -24,15 +24,13 @@ use std::time::Duration;
 use ringlane_batch::{LeaderEpoch, Offset};
 use ringlane_reactor::Instant;
 
-use crate::dead_letter::{DeadRange, GivenUp, Reason};
+use crate::dead_letter::{GivenUp, Reason};
 use crate::state::{DeliveryState, State, StateBatch, StateBatches};
 use policy::end_of_wait;
 use spans::{Span, Spans, Status, UNBOUNDED};
 
 pub use acknowledge::{AcknowledgeType, Acknowledgements};
 pub use acquire::{Acquired, Acquisition};
-pub(crate) use policy::DELAY_HEADER;
-pub(crate) use policy::DELIVER_AT_HEADER;
 pub use policy::Policy;
 pub use spans::Owner;
 
@@ -204,13 +202,6 @@ impl SharePartition {
         self.spans.all_of(&self.spans.dead).map(|span| {
             let Status::Dead(reason) = span.status else { unreachable!("the index is by status") };
             GivenUp { offsets: span.offsets.clone(), delivery_count: span.delivery_count, reason }
-        })
-    }
-
-    /// Like [`Self::given_up`], without the records that have expired.
-    pub(crate) fn dead_ranges(&self) -> impl Iterator<Item = DeadRange> {
-        self.given_up().filter_map(|GivenUp { offsets, delivery_count, reason }| {
-            Some(DeadRange { offsets, delivery_count, cause: reason.cause()? })
         })
     }
 

@@ -8,7 +8,6 @@ use ringlane_batch::{BatchBuilder, BatchFields, BatchView, Codec, Header, Timest
 
 use super::AcknowledgeType::{Accept, Reject, Release, Renew};
 use super::*;
-use crate::dead_letter::Cause;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -186,9 +185,9 @@ fn a_record_that_crashes_its_consumer_is_given_up_alone() {
             assert!(world.ack(1, offsets.clone(), kind));
         }
         world.fail_over();
-        let (offsets, cause) = (Offset(7)..Offset(8), Cause::DeliveryLimit);
-        let expected = DeadRange { offsets, delivery_count: delivery_limit, cause };
-        assert!(world.queue.dead_ranges().eq([expected]), "at {delivery_limit}");
+        let (offsets, reason) = (Offset(7)..Offset(8), Reason::DeliveryLimit);
+        let expected = GivenUp { offsets, delivery_count: delivery_limit, reason };
+        assert!(world.queue.given_up().eq([expected]), "at {delivery_limit}");
         assert_eq!((world.lag(), world.fetch(1, 99)), (1, vec![]));
         world.queue.settle_dead(Offset(7)..Offset(8));
         assert_eq!(world.lag(), 0);
@@ -343,7 +342,7 @@ proptest! {
                 },
                 6 => {
                     world.pass(n as u64 * 3000);
-                    for dead in world.queue.dead_ranges().collect::<Vec<_>>() {
+                    for dead in world.queue.given_up().collect::<Vec<_>>() {
                         settled.extend(dead.offsets.start.0..dead.offsets.end.0);
                         world.queue.settle_dead(dead.offsets);
                     }

@@ -9,8 +9,8 @@ use prost_reflect::prost::encoding::encode_varint;
 
 use super::{assert_invalid, references, verdict};
 use crate::SchemaType::{Avro, Json, Protobuf};
-use crate::limits::{MAX_DECLARATION_DEPTH, MAX_DEPTH};
-use crate::{MAX_SCHEMA_BYTES, Reference, Schema, SchemaError, SchemaType};
+use crate::limits::{MAX_DECLARATION_DEPTH, MAX_DEPTH, MAX_SCHEMA_BYTES};
+use crate::{Reference, Schema, SchemaError, SchemaType};
 
 fn parse(schema_type: SchemaType, text: &str) -> Schema {
     Schema::parse(schema_type, &text.replace('\'', "\""), &[]).unwrap()

@@ -43,7 +43,6 @@ fn groups_are_listed_by_state_and_type() {
     assert_eq!(listed(&["stable"], &[]), ["g"]);
     assert_eq!(listed(&[" EMPTY ", "Dead"], &["Classic"]), ["h"]);
     assert!(listed(&[], &["consumer"]).is_empty());
-    assert_eq!(shell.groups.count_by_state(GroupState::Stable), 1);
 }
 
 #[test]

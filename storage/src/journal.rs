@@ -19,6 +19,8 @@ mod remains;
 mod scan;
 mod zero_fill;
 
+pub(crate) use erasure::Eraser;
+
 use std::cell::{Cell, RefCell};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;

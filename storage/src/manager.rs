@@ -8,7 +8,6 @@
 //! journals. Durable appends wait until then.
 
 pub(crate) mod departed;
-mod erasure;
 pub(crate) mod faults;
 pub(crate) mod file_clock;
 pub(crate) mod opening;
@@ -32,7 +31,7 @@ use crate::checkpoint::shard_file::{CheckpointRecord, ShardCheckpoint};
 use crate::checkpoint::unwritable::{self, Unwritable, forget_unwritable, needs_whole_journal};
 use crate::config::{IoConfig, LogManagerConfig};
 use crate::error::StorageError;
-use crate::journal::{Extent, Journal, JournalStats, journal_directory};
+use crate::journal::{Eraser, Extent, Journal, JournalStats, journal_directory};
 use crate::log::Log;
 use crate::log::batch_cache::CacheBudget;
 use crate::log::read::span_bounds::SpansOut;
@@ -291,6 +290,7 @@ impl LogManager {
     async fn release_journal_groups(&self) -> bool {
         let Some(journal) = self.0.journal.get() else { return true };
         let next_group = journal.trimmed_to_after(journal.mark());
+        self.0.rounds.is_journal_released.set(true);
         let is_recorded = {
             let mut checkpoint = self.0.checkpoint.borrow_mut();
             (checkpoint.extent, checkpoint.shards) = (Extent::default(), 0);
@@ -308,7 +308,11 @@ impl LogManager {
             // stop is interrupted, the next start expects the files as they are.
             Err(_) => true,
             Ok(()) => {
-                erasure::erase_at_shutdown(self, journal).await;
+                // On a disk that is nearly full, others could take the blocks of the next startup.
+                let all = self.journal_bytes() * u64::from(self.0.reactor.shard_count());
+                let space = self.0.disk.space(&self.0.directory);
+                let may_free = space.is_ok_and(|space| space.free_bytes > all);
+                Eraser::erase_at_shutdown(journal, may_free).await;
                 true
             }
         }

@@ -56,6 +56,8 @@ pub(crate) struct Rounds {
     dirty: RefCell<Vec<Log>>,
     waiting: RefCell<Vec<OneshotSender<Result<(), String>>>>,
     wanted: Cell<bool>,
+    /// The shutdown has recorded that no group is needed, and may have erased them all.
+    pub(crate) is_journal_released: Cell<bool>,
     /// The next round syncs though no log may have changed.
     probes: Cell<bool>,
     running: Cell<bool>,
@@ -378,6 +380,7 @@ impl LogManager {
         mark: Option<Mark>,
     ) -> Result<(), StorageError> {
         self.sync_file_system().await?;
+        let mark = mark.filter(|_| !self.0.rounds.is_journal_released.get());
         let forgotten = {
             let mut checkpoint = self.0.checkpoint.borrow_mut();
             for (log, plan) in &plans {

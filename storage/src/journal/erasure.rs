@@ -5,13 +5,15 @@
 //! tells a startup that the file is its own, and that the file has something to erase.
 
 use std::io;
+use std::rc::Rc;
+use std::time::Duration;
 
 use ringlane_reactor::{BackgroundWork, DirectBuffer, Lane, OpenOptions};
 
 use super::files::Erasure;
 use super::format::{BLOCK_BYTES, GROUP_HEADER_BYTES};
 use super::names::file_path;
-use super::{Journal, Mark};
+use super::{Journal, JournalShared, Mark};
 
 /// The bytes of one write. A group that needs their place waits for it.
 const PIECE_BYTES: usize = 256 * 1024;
@@ -19,30 +21,72 @@ const PIECE_BYTES: usize = 256 * 1024;
 /// run has to fill it with zeros again.
 const OVERWRITTEN_BYTES_MAX: u64 = 4 << 20;
 
-impl Journal {
-    /// Makes all that the files hold now due for the next [`Journal::erase`]. Returns the mark to
+/// Erases the files of a journal.
+pub(crate) struct Eraser(Rc<JournalShared>);
+
+impl Eraser {
+    /// Erases each group within two intervals of its append, until the journal is closed or
+    /// `prepare` returns false. That is told whether it has to trim the journal first.
+    pub(crate) fn run<F: AsyncFn(bool) -> bool>(
+        journal: &Journal,
+        interval: Duration,
+        prepare: F,
+    ) -> impl Future<Output = ()> + use<F> {
+        let (weak, reactor) = (Rc::downgrade(&journal.0), journal.0.reactor.clone());
+        // What an earlier run has left is due after the first interval.
+        let mut mark = Self(journal.0.clone()).age();
+        async move {
+            loop {
+                reactor.sleep(interval).await;
+                let Some(this) = weak.upgrade().map(Self) else { return };
+                let is_closed = this.0.state.borrow().closed;
+                if is_closed || !prepare(!this.is_trimmed_to(mark)).await {
+                    return;
+                }
+                if this.is_trimmed_to(mark) {
+                    this.erase(mark).await.unwrap_or_else(|error| this.warn(&error));
+                    mark = this.age();
+                }
+            }
+        }
+    }
+
+    /// Leaves no record in the files of a closed journal whose groups are not needed any more.
+    /// `may_free` says whether a file may give up its blocks for a moment.
+    pub(crate) async fn erase_at_shutdown(journal: &Journal, may_free: bool) {
+        let this = Self(journal.0.clone());
+        this.erase_all(may_free).await.unwrap_or_else(|error| this.warn(&error));
+    }
+
+    fn warn(&self, error: &io::Error) {
+        tracing::warn!(
+            "cannot erase old records from the journal of shard {} in {}, so deleted records may \
+             remain there until a later attempt succeeds: {error}",
+            self.0.shard,
+            self.0.dir.display()
+        );
+    }
+
+    /// Makes all that the files hold now due for the next [`Self::erase`]. Returns the mark to
     /// which the journal must be trimmed by then.
-    pub(crate) fn age(&self) -> Mark {
-        self.0.state.borrow_mut().files.age();
-        self.mark()
+    fn age(&self) -> Mark {
+        let mut state = self.0.state.borrow_mut();
+        state.files.age();
+        Mark(state.open.sequence())
     }
 
     /// Returns whether the groups before `mark` are written and trimmed.
-    pub(crate) fn is_trimmed_to(&self, mark: Mark) -> bool {
+    fn is_trimmed_to(&self, mark: Mark) -> bool {
         let state = self.0.state.borrow();
         state.trimmed_to >= mark.0 && state.acknowledged + 1 >= mark.0
     }
 
-    pub(crate) fn is_closed(&self) -> bool {
-        self.0.state.borrow().closed
-    }
-
-    /// Overwrites with zeros what is left from before the [`Journal::age`] that returned `mark`.
+    /// Overwrites with zeros what is left from before the [`Self::age`] that returned `mark`.
     /// Nothing is synced: after a crash, the first header makes the whole file due again.
     ///
     /// # Errors
     /// The disk's. The rest stays due.
-    pub(crate) async fn erase(&self, mark: Mark) -> io::Result<()> {
+    async fn erase(&self, mark: Mark) -> io::Result<()> {
         assert!(self.is_trimmed_to(mark), "what is not trimmed is not erased");
         let mut buffer = None;
         let is_open = || self.0.state.borrow().check_open().is_ok();
@@ -56,12 +100,7 @@ impl Journal {
         Ok(())
     }
 
-    /// Leaves no record in the files of a closed journal whose groups are not needed any more.
-    /// `may_free` says whether a file may give up its blocks for a moment.
-    ///
-    /// # Errors
-    /// The disk's.
-    pub(crate) async fn erase_all(&self, may_free: bool) -> io::Result<()> {
+    async fn erase_all(&self, may_free: bool) -> io::Result<()> {
         self.age();
         let (used, file_bytes, is_sparse) = {
             let files = &self.0.state.borrow().files;

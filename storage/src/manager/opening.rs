@@ -12,7 +12,7 @@ use super::reserve::{claim_space, restore_reserve};
 use super::{LogManager, ManagerShared};
 use crate::config::IoConfig;
 use crate::error::StorageError;
-use crate::journal::{Extent, Journal, grow, journal_directory, remove_journal};
+use crate::journal::{Eraser, Extent, Journal, grow, journal_directory, remove_journal};
 
 /// A journal that startup has left unopened.
 #[derive(Default)]
@@ -181,13 +181,20 @@ async fn open_journal_files(manager: &LogManager, defers_space: bool) -> Result<
     if manager.io().grows_journal {
         manager.spawn_background(grow_journal(Rc::downgrade(&manager.0), journal.clone()));
     }
+    if let Some(interval) = manager.io().erase_interval {
+        let weak = Rc::downgrade(&manager.0);
+        manager.spawn_background(Eraser::run(&journal, interval, async move |must_trim| {
+            let manager = weak.upgrade().map(LogManager).filter(LogManager::is_online);
+            if let Some(manager) = manager.as_ref().filter(|_| must_trim) {
+                // A round that fails says why.
+                _ = manager.trim_journal().await;
+            }
+            manager.is_some()
+        }));
+    }
     assert!(manager.0.journal.set(journal).is_ok(), "a journal is opened once");
     manager.0.journal_opened.notify_all();
     manager.start_rounds();
-    if let Some(interval) = manager.io().erase_interval {
-        let (weak, reactor) = (Rc::downgrade(&manager.0), reactor.clone());
-        manager.spawn_background(super::erasure::run(weak, reactor, interval));
-    }
     Ok(())
 }
 

@@ -69,3 +69,25 @@ fn a_shutdown_leaves_only_zeros_in_files_of_their_length() {
         });
     }
 }
+
+#[test]
+fn a_round_that_ends_during_the_shutdown_does_not_ask_for_the_erased_journal() {
+    for seed in 0..100 {
+        let mut options = Options::seed(seed);
+        options.disk.slow_one_in = 4;
+        let (mut simulation, host) = world(options);
+        simulation.block_on(host, |reactor| async move {
+            let (manager, log) = create(&reactor, 32 << 10, true).await;
+            append(&log, batch_of(&[1], 50, None)).await;
+            log.close().await.unwrap();
+            manager.suspect_device();
+            assert!(manager.close().await);
+            reactor.sleep(INTERVAL).await;
+        });
+        simulation.crash(host, CrashKind::Power);
+        simulation.block_on(host, move |reactor| async move {
+            let log = open(&reactor, LogConfig::default()).await;
+            assert_eq!(log.log_end().offset().0, 1, "seed {seed}");
+        });
+    }
+}

@@ -3,9 +3,7 @@
 
 use ringlane_batch::TopicId;
 
-use crate::features::MetadataLevel;
-use crate::image::ClusterImage;
-use crate::record::{RecordKind, RecordValue};
+use crate::record::{RecordKind, RecordValue, Records};
 
 const KIND: RecordKind = RecordKind::DELETED_TOPIC_IDS;
 /// Ids share records, so that a deletion copies little of the image.
@@ -13,34 +11,28 @@ const RECORD_BYTES: usize = 256 * size_of::<TopicId>();
 const RECORDS_MAX: usize = 64;
 
 /// Adds `topic`, and forgets the oldest ids beyond the limit.
-pub(crate) fn add(image: &mut ClusterImage, topic: TopicId) {
-    if image.metadata_level() < MetadataLevel::V11 {
-        return;
-    }
+pub(crate) fn add(records: &mut Records, topic: TopicId) {
     let number = |key: &[u8]| key.try_into().map_or(0, u64::from_be_bytes);
-    let (number, mut bytes) = match image.records(KIND).last() {
+    let (number, mut bytes) = match records.of_kind(KIND).last() {
         Some((key, last)) if last.bytes.len() < RECORD_BYTES => (number(key), last.bytes.clone()),
         Some((key, _)) => (number(key) + 1, Vec::new()),
         None => (0, Vec::new()),
     };
     bytes.extend(topic.0);
-    image.records.put(KIND, number.to_be_bytes().into(), RecordValue { version: 0, bytes });
+    records.put(KIND, number.to_be_bytes().into(), RecordValue { version: 0, bytes });
     if let Some(oldest) = number.checked_sub(RECORDS_MAX as u64) {
-        image.records.remove(KIND, &oldest.to_be_bytes());
+        records.remove(KIND, &oldest.to_be_bytes());
     }
 }
 
-/// Returns the ids of at least the last 16,000 deleted topics. A restore may have given one of them
-/// to a topic again.
-pub fn deleted_topic_ids(image: &ClusterImage) -> impl Iterator<Item = TopicId> {
-    image.records(KIND).flat_map(|(_, record)| record.bytes.as_chunks().0).copied().map(TopicId)
+pub(crate) fn all(records: &Records) -> impl Iterator<Item = TopicId> {
+    records.of_kind(KIND).flat_map(|(_, record)| record.bytes.as_chunks().0).copied().map(TopicId)
 }
 
 #[test]
 fn the_oldest_ids_are_forgotten() {
-    let finalize = crate::Extension::finalize(MetadataLevel::V11);
-    let mut image = crate::apply_extension(ClusterImage::default(), 1, &finalize).0;
+    let mut records = Records::default();
     let id = |number: u128| TopicId(number.to_be_bytes());
-    (0..16_385).for_each(|number| add(&mut image, id(number)));
-    assert!(deleted_topic_ids(&image).eq((256..16_385).map(id)));
+    (0..16_385).for_each(|number| add(&mut records, id(number)));
+    assert!(all(&records).eq((256..16_385).map(id)));
 }

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use ringlane_batch::{LeaderEpoch, PartitionIndex, TopicId};
 use rkyv::{Archive, Deserialize, Serialize};
 
+use crate::deleted_ids;
 use crate::features::MetadataLevel;
 use crate::metadata::{LeaderEpochRecord, TopicIdRecord};
 use crate::record::{RecordKind, RecordTable, RecordValue, Records};
@@ -285,6 +286,12 @@ impl ClusterImage {
     /// The metadata records of one kind, in order of key.
     pub fn records(&self, kind: RecordKind) -> impl Iterator<Item = (&[u8], &RecordValue)> {
         self.records.of_kind(kind)
+    }
+
+    /// The ids of at least the last 16,000 deleted topics. A restore may have given one of them to
+    /// a topic again.
+    pub fn deleted_topic_ids(&self) -> impl Iterator<Item = TopicId> {
+        deleted_ids::all(&self.records)
     }
 
     /// This image without its topics: what decides about them.

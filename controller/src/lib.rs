@@ -41,8 +41,6 @@ mod unsynced;
 /// The directory of the controller's data, in one of a broker's log directories.
 pub const DIRECTORY_NAME: &str = "__cluster_metadata-0";
 
-pub(crate) use apply::PARTITIONS_PER_COMMAND_MAX;
-pub(crate) use apply::PRODUCER_ID_BLOCK_SIZE;
 pub use apply::{AFTER_CRASH, AFTER_STOP, BEGAN, apply, apply_extension};
 pub use balancing::{ALL_CORDONED, BalanceAction, BalanceStep, BrokerMode, is_cordoned};
 pub use command::{
@@ -51,7 +49,6 @@ pub use command::{
 };
 pub use controller::Controller;
 pub use cordons::{CordonErrors, avoid_cordoned};
-pub use deleted_ids::deleted_topic_ids;
 pub use delta::TopicDelta;
 pub use error::ControllerError;
 pub use extension::Extension;

@@ -9,12 +9,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use ringlane_config::{BrokerConfig, TopicConfig};
-use ringlane_controller::{ClusterImage, deleted_topic_ids};
+use ringlane_controller::{ClusterImage, Topic};
 use ringlane_reactor::{Instant, join_all};
-use ringlane_storage::{LogManager, SavedCopy, TopicOfCopy, saved_copies};
+use ringlane_storage::{LogManager, SavedCopy, TRUNCATED_DIRECTORY, TopicOfCopy, saved_copies};
 use tracing::{info, warn};
 
 use super::disks::is_in_cluster;
@@ -25,6 +26,9 @@ use crate::shard::tiering::{CACHE_DIRECTORY, cache_directory};
 
 const FILE_NAME: &str = "saved-copies";
 const FILE_BYTES_MAX: u64 = 64 << 20;
+
+/// A compacted topic may inherit a short `retention.ms` that nobody has chosen for it.
+const UNUSED_RETENTION_MS_MIN: i64 = 7 * 24 * 3_600_000;
 
 /// Returns the time between two passes. One pass notices what the next one erases, and the last
 /// third of the deadline is left for the work.
@@ -70,20 +74,28 @@ enum Term {
     Unlimited,
 }
 
-fn term(image: &ClusterImage, settings: &BrokerConfig, copy: &SavedCopy) -> Term {
-    let topic = match &copy.topic {
+fn topic_of<'a>(image: &'a ClusterImage, copy: &SavedCopy) -> Option<&'a Arc<Topic>> {
+    match &copy.topic {
         TopicOfCopy::Name(name) => image.topic(name),
-        TopicOfCopy::Id(id) => match image.topic_by_id(*id) {
-            None if deleted_topic_ids(image).any(|deleted| deleted == *id) => return Term::Deleted,
-            topic => topic,
-        },
+        TopicOfCopy::Id(id) => image.topic_by_id(*id),
+    }
+}
+
+fn term(image: &ClusterImage, settings: &BrokerConfig, copy: &SavedCopy) -> Term {
+    let Some(topic) = topic_of(image, copy) else {
+        let is_deleted = image.deleted_topic_ids().any(|id| copy.topic == TopicOfCopy::Id(id));
+        return if is_deleted { Term::Deleted } else { Term::Unlimited };
     };
-    let Some(topic) = topic.filter(|_| !copy.is_salvage) else { return Term::Unlimited };
+    if copy.is_salvage {
+        return Term::Unlimited;
+    }
     // Without a leader, the copy may be all that is left of the partition.
     let is_served = topic.partition(copy.partition).is_some_and(|state| state.leader.is_some());
-    match TopicConfig::resolve(settings, &topic.configs).retention_ms {
-        ms @ 0.. if is_served => Term::Retention(ms),
-        _ => Term::Unlimited,
+    let config = TopicConfig::resolve(settings, &topic.configs);
+    match config.retention_ms {
+        ms if ms < 0 || !is_served => Term::Unlimited,
+        ms if config.cleanup_policy.delete => Term::Retention(ms),
+        ms => Term::Retention(ms.max(UNUSED_RETENTION_MS_MIN)),
     }
 }
 
@@ -106,7 +118,8 @@ impl Copies<'_> {
         let before = self.noticed.clone().unwrap_or_default();
         let (mut noticed, mut deleted_at) = (BTreeMap::new(), BTreeMap::new());
         let (mut result, mut has_current_settings) = (Ok(()), None);
-        for copy in copies {
+        for mut copy in copies {
+            result = result.and(self.add_topic_id(&mut copy).await);
             let since_ms = before.get(&copy.path).copied().filter(|ms| *ms != i64::MAX);
             let since_ms = since_ms.unwrap_or(if has_clock { now_ms } else { i64::MAX });
             let deleted = self.deleted_at.get(&copy.path).copied().unwrap_or(now);
@@ -124,6 +137,14 @@ impl Copies<'_> {
             }
             if self.term(&copy) == Term::Deleted {
                 deleted_at.insert(copy.path.clone(), deleted);
+            } else if !before.contains_key(&copy.path)
+                && topic_of(&self.shard.image.current(), &copy).is_none()
+            {
+                let path = self.logs.directory().join(&copy.path);
+                warn!(
+                    "{} has records of an unknown topic: it stays until you remove it",
+                    path.display()
+                );
             }
             noticed.insert(copy.path, since_ms);
         }
@@ -133,6 +154,24 @@ impl Copies<'_> {
         }
         self.noticed = Some(noticed);
         result
+    }
+
+    /// Renames a copy that release 0.9.0 has saved without its topic's id. Nothing would connect it
+    /// with the topic after the deletion.
+    async fn add_topic_id(&self, copy: &mut SavedCopy) -> io::Result<()> {
+        let (TopicOfCopy::Name(topic), Some(name)) = (&copy.topic, copy.path.file_name()) else {
+            return Ok(());
+        };
+        let id = self.shard.image.current().topic(topic).map(|topic| topic.id);
+        let Some(id) = id.filter(|_| copy.path.starts_with(TRUNCATED_DIRECTORY)) else {
+            return Ok(());
+        };
+        let path = copy.path.with_file_name(format!("{id}.{}", name.display()));
+        let [from, to] = [&copy.path, &path].map(|path| self.logs.directory().join(path));
+        self.shard.reactor.disk().rename(&from, &to).await?;
+        info!("renamed {} to {}", from.display(), to.display());
+        (copy.path, copy.topic) = (path, TopicOfCopy::Id(id));
+        Ok(())
     }
 
     /// Only a startup leaves `*.torn` files, so only its first pass looks into every log.
@@ -190,7 +229,7 @@ impl Copies<'_> {
             .then(|| "its topic was deleted".to_owned()),
             Term::Retention(ms) => (has_clock
                 && reactor.expiry_clock_ms(ms).saturating_sub(since_ms) > ms)
-                .then(|| format!("it is older than its topic's retention.ms={ms}")),
+                .then(|| format!("it is older than its topic's retention of {ms} ms")),
             Term::Unlimited => None,
         }
     }

@@ -138,7 +138,9 @@ pub(super) fn delete(image: &mut ClusterImage, id: TopicId) -> Result<String, Co
     assert!(image.topic(&topic.name).is_none(), "the name is free again");
     image.records.remove(RecordKind::GROWN_TOPICS, &id.0);
     default_factor::unmark(image, id);
-    deleted_ids::add(image, id);
+    if image.metadata_level() >= MetadataLevel::V11 {
+        deleted_ids::add(&mut image.records, id);
+    }
     for partition in (0..topic.partitions.len() as i32).map(PartitionIndex) {
         slack::store(image, PartitionId { topic: id, partition }, 0);
     }

@@ -11,7 +11,7 @@ use ringlane_reactor::{Instant, Loan, Notify, OpenOptions, Reactor, SharedPool, 
 use super::large_batches::Expander;
 use super::offset_map::OffsetMap;
 use super::pace::Pace;
-use super::plan;
+use super::plan::{self, Dirty};
 use super::rewrite::{Failure, Job, Round};
 use crate::config::{CleanerConfig, CompactionConfig};
 use crate::kafka_files::names::FileKind;
@@ -20,8 +20,8 @@ use crate::log::cleaning::{read_checkpoint, write_checkpoint};
 use crate::log::read::damage::scrub_segment;
 use crate::log::read::lookup::segment_max_timestamp;
 use crate::log::replace::{
-    advance_cleaned, cleaned_to, is_cleanable, mark_uncleanable, segment_views,
-    set_cleaner_running, still_has, take_over_cleaned,
+    advance_cleaned, cleaned_to, is_cleanable, mark_uncleanable, purge_at_ms, segment_views,
+    set_cleaner_running, set_purge_at_ms, still_has, take_over_cleaned,
 };
 use crate::log::retention::roll_if_overdue;
 use crate::log::transactions::last_cleanable;
@@ -248,8 +248,18 @@ impl Cleaner {
         let dirty = plan::dirty(&segments, first);
         let is_overdue = self.is_overdue(&log, &segments, first, &compaction).await;
         // Reading may have suspended this task: the log must not have changed.
-        let due = dirty.is_due(&compaction, is_overdue) && still_has(&log, &segments, truncations);
+        let due = (dirty.is_due(&compaction, is_overdue)
+            || self.must_purge(&log, &dirty, &compaction))
+            && still_has(&log, &segments, truncations);
         due.then_some(Job { log, segments, truncations, dirty, config, compaction })
+    }
+
+    /// Returns whether an idle log has expired tombstones, whose keys `max.compaction.lag.ms` is
+    /// meant to erase. Kafka keeps them until the next write.
+    fn must_purge(&self, log: &Log, dirty: &Dirty, config: &CompactionConfig) -> bool {
+        config.max_compaction_lag_ms < i64::MAX
+            && dirty.is_all_clean()
+            && purge_at_ms(log) <= self.reactor.expiry_clock_ms(config.delete_retention_ms)
     }
 
     /// Asks for a round of checkpoints, which seals rolled segments, unless one was asked for a
@@ -364,6 +374,14 @@ impl Cleaner {
             }
         };
         let (from, to) = (job.dirty.first, done.end?);
+        set_purge_at_ms(
+            &job.log,
+            plan::purge_time(done.latest_horizon, &job.compaction, round.now_ms),
+        );
+        if from == to {
+            // Such rounds must not follow each other without the back-off.
+            return None;
+        }
         // A truncation lowers the checkpoint under this lock, and must not miss this write.
         let _files_guard = job.log.0.files_mutex.acquire().await;
         if !advance_cleaned(&job.log, to, job.truncations) {

@@ -50,6 +50,8 @@ pub(crate) struct Filter<'a> {
     pub(crate) purge_limit: Offset,
     /// The offset after the last tombstone or marker that was purged.
     pub(crate) purged_end: Offset,
+    /// The latest delete horizon of a tombstone that stays.
+    pub(crate) latest_horizon: Option<TimestampMs>,
 }
 
 /// Which records of a batch stay.
@@ -101,6 +103,9 @@ impl Filter<'_> {
         let starts_to_wait = (stays.tombstones || marks_nothing) && self.may_set_horizon(batch);
         let new_horizon = (horizon.is_none() && starts_to_wait)
             .then(|| TimestampMs(self.now_ms.saturating_add(self.delete_retention_ms)));
+        if stays.tombstones {
+            self.latest_horizon = self.latest_horizon.max(new_horizon.or(horizon));
+        }
         if new_horizon.is_none() && !stays.records.contains(&false) {
             return Ok(Retained::Whole);
         }

@@ -5,7 +5,7 @@
 use std::cmp::Ordering;
 use std::ops::Range;
 
-use ringlane_batch::Offset;
+use ringlane_batch::{Offset, TimestampMs};
 
 use crate::config::CompactionConfig;
 use crate::segment::SegmentView;
@@ -68,6 +68,11 @@ impl Dirty {
         self.cleanable_bytes > 0 && (dirty_enough || is_overdue)
     }
 
+    /// Returns whether there are segments, and a round could only purge tombstones from them.
+    pub(crate) fn is_all_clean(&self) -> bool {
+        self.clean_bytes > 0 && self.first == self.first_uncleanable
+    }
+
     /// Returns whether a round pays that covers only this `share` of the dirty part. It rewrites
     /// all of the clean part, too.
     pub(crate) fn is_worth_a_part(&self, share: f64) -> bool {
@@ -91,6 +96,20 @@ pub(crate) fn is_too_young(newest_ms: i64, config: &CompactionConfig, now_ms: i6
 /// (`max.compaction.lag.ms`, KIP-354).
 pub(crate) fn is_overdue(first_ms: i64, config: &CompactionConfig, now_ms: i64) -> bool {
     first_ms > 0 && first_ms < now_ms.saturating_sub(config.max_compaction_lag_ms.max(0))
+}
+
+/// Returns when a log that gets no more writes is due for the purge of the tombstones that a round
+/// has left. A follower may hold them back, so a horizon that has passed is tried again later.
+pub(crate) fn purge_time(
+    latest_horizon: Option<TimestampMs>,
+    config: &CompactionConfig,
+    now_ms: i64,
+) -> i64 {
+    match latest_horizon {
+        None => i64::MAX,
+        Some(horizon) if horizon.0 > now_ms => horizon.0,
+        Some(_) => now_ms.saturating_add(config.max_compaction_lag_ms),
+    }
 }
 
 /// The limits of one new segment.

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use ringlane_batch::{BatchError, BatchView, Offset, Record};
+use ringlane_batch::{BatchError, BatchView, Offset, Record, TimestampMs};
 use ringlane_reactor::{Disk, OpenOptions};
 
 use super::filter::{Filter, Retained};
@@ -64,6 +64,8 @@ pub(crate) struct Done {
     pub(crate) end: Option<Offset>,
     pub(crate) bytes_before: u64,
     pub(crate) bytes_after: u64,
+    /// See [`Filter::latest_horizon`].
+    pub(crate) latest_horizon: Option<TimestampMs>,
 }
 
 /// See the module.
@@ -87,12 +89,16 @@ impl Round<'_> {
     /// Why it ended early; groups that were swapped in stay so.
     pub(crate) async fn run(&mut self) -> Result<Done, Failure> {
         let job = self.job;
-        let map = self.build_map().await?;
+        let mut map = self.build_map().await?;
+        let only_purges = job.dirty.is_all_clean();
+        if only_purges {
+            map.cover(job.dirty.first.plus(-1));
+        }
         let Some(end) = map.latest().map(|latest| latest.plus(1)) else {
             return Ok(Done::default());
         };
         assert!(
-            job.dirty.first < end && end <= job.dirty.first_uncleanable,
+            (only_purges || job.dirty.first < end) && end <= job.dirty.first_uncleanable,
             "a round cleans something, and nothing that it must not: {:?}, up to {end}",
             job.dirty
         );
@@ -109,6 +115,7 @@ impl Round<'_> {
             indexed: Vec::new(),
             purge_limit: Offset::ZERO,
             purged_end: Offset::ZERO,
+            latest_horizon: None,
         };
         let until = job.segments.partition_point(|segment| segment.base < end);
         let limits = GroupLimits {
@@ -119,7 +126,7 @@ impl Round<'_> {
         for group in groups(&job.segments[..until], limits) {
             self.clean_remaining(&job.segments[group], &mut filter, &mut done).await?;
         }
-        Ok(done)
+        Ok(Done { latest_horizon: filter.latest_horizon, ..done })
     }
 
     /// Cleans those segments of `group` that the log still has.

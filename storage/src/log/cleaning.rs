@@ -50,6 +50,9 @@ pub(crate) struct Cleaning {
     pub(crate) is_source_unwritten: bool,
     /// Tombstones and markers from here on stay, because a follower does not have them yet.
     pub(crate) purge_limit: Offset,
+    /// When an idle log gets a round that purges its tombstones. After a startup, nothing says that
+    /// it has none.
+    pub(crate) purge_at_ms: i64,
     /// The cleaning failed (KIP-346). The log is left alone until the next start.
     pub(crate) is_uncleanable: bool,
     /// The log is being copied to another directory.
@@ -73,6 +76,7 @@ impl Default for Cleaning {
             first_pass_end: Offset::ZERO,
             is_source_unwritten: false,
             purge_limit: Offset(i64::MAX),
+            purge_at_ms: 0,
             is_uncleanable: false,
             is_paused: false,
             is_leaving: false,

@@ -103,6 +103,15 @@ pub(crate) fn cleaned_to(log: &Log) -> Option<Offset> {
     log.0.state.borrow().cleaning.cleaned_to()
 }
 
+/// See [`Cleaning::purge_at_ms`](super::cleaning::Cleaning::purge_at_ms).
+pub(crate) fn purge_at_ms(log: &Log) -> i64 {
+    log.0.state.borrow().cleaning.purge_at_ms
+}
+
+pub(crate) fn set_purge_at_ms(log: &Log, ms: i64) {
+    log.0.state.borrow_mut().cleaning.purge_at_ms = ms;
+}
+
 /// Takes over the claim in the log's checkpoint file.
 pub(crate) fn take_over_cleaned(log: &Log, file: Option<Offset>) {
     log.0.state.borrow_mut().cleaning.take_over(file);

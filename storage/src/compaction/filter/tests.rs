@@ -48,6 +48,7 @@ fn filter(map: &OffsetMap) -> Filter<'_> {
         indexed: Vec::new(),
         purge_limit: Offset(i64::MAX),
         purged_end: Offset::ZERO,
+        latest_horizon: None,
     }
 }
 

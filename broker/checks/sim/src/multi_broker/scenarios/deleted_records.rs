@@ -12,6 +12,7 @@ use crate::cluster::DATA;
 use crate::multi_broker::Brokers;
 
 pub(super) const SECRET: &str = "customer@example.com";
+const KEY: &str = "customer-4711";
 pub(super) const SETTINGS: [&str; 4] = [
     "ringlane.erase.deadline.ms=9000",
     "log.segment.delete.delay.ms=1000",
@@ -23,12 +24,16 @@ pub(super) const PATIENCE: Duration = Duration::from_secs(14);
 
 /// Returns the files that have [`SECRET`].
 pub(super) fn holders(brokers: &Brokers) -> Vec<String> {
+    holders_of(brokers, SECRET)
+}
+
+fn holders_of(brokers: &Brokers, text: &str) -> Vec<String> {
     let mut holders = Vec::new();
     for node in brokers.nodes() {
         let host = brokers.member(node).host;
         for path in brokers.simulation.files(host) {
             let bytes = brokers.simulation.read_file(host, &path).unwrap_or_default();
-            if bytes.windows(SECRET.len()).any(|bytes| bytes == SECRET.as_bytes()) {
+            if bytes.windows(text.len()).any(|bytes| bytes == text.as_bytes()) {
                 holders.push(format!("{node}:{path}"));
             }
         }
@@ -40,7 +45,7 @@ fn write(brokers: &mut Brokers, value: Option<&'static str>) {
     brokers.client(async move |mut client| {
         let mut batch = BatchBuilder::new(Codec::None);
         let now = TimestampMs(client.reactor().wall_clock_ms());
-        batch.append(now, Some(b"key"), value.map(str::as_bytes), &[]);
+        batch.append(now, Some(KEY.as_bytes()), value.map(str::as_bytes), &[]);
         let batch = batch.finish(&BatchFields::default());
         let spec = ProduceSpec { topic: TOPIC, partition: 0, acks: Acks::All, batch };
         insist(&mut client, async |client| client.produce(&spec).await).await;
@@ -141,6 +146,7 @@ fn with_saved_copies() -> (Brokers, String) {
         "orders-0/000001-0-100.torn".to_owned(),
         format!("truncated/orders-0/{id}.0.1/0.log"),
         format!("truncated/orders-0/{id}.faulty.1/0.log"),
+        "truncated/orders-0/faulty.2/0.log".to_owned(),
         format!("orders-0.{id}-stray/0.log"),
         format!("orders-0.{id}.2-stray/0.log"),
         "remote.cache/shard.0/0.block".to_owned(),
@@ -150,7 +156,7 @@ fn with_saved_copies() -> (Brokers, String) {
     }
     brokers.start();
     brokers.simulation.run_for(PATIENCE);
-    assert_eq!(holders(&brokers).len(), 3 + 5, "only the journals and the cache have lost it");
+    assert_eq!(holders(&brokers).len(), 3 + 6, "only the journals and the cache have lost it");
     (brokers, unknown)
 }
 
@@ -169,8 +175,34 @@ fn saved_copies_go_with_the_retention_which_a_restart_does_not_renew() {
     brokers.simulation.run_for(PATIENCE);
     brokers.stop([1]);
     brokers.start();
-    assert_eq!(holders(&brokers).iter().filter(|it| !it.contains("/000000000")).count(), 5);
+    assert_eq!(holders(&brokers).iter().filter(|it| !it.contains("/000000000")).count(), 6);
     brokers.simulation.run_for(Duration::from_secs(8));
     assert_erased(&mut brokers);
     assert!(brokers.simulation.files(brokers.member(1).host).contains(&unknown));
+}
+
+#[test]
+fn saved_copies_outlast_a_short_retention_that_their_topic_does_not_use() {
+    let (mut brokers, _) = with_saved_copies();
+    alter(&mut brokers, &[("cleanup.policy", "compact"), ("retention.ms", "1000")]);
+    brokers.simulation.run_for(PATIENCE);
+    assert_eq!(holders(&brokers).len(), 3 + 6);
+}
+
+#[test]
+fn the_key_of_a_tombstone_leaves_an_idle_log_also_after_a_restart() {
+    for restarts in [false, true] {
+        let mut brokers = with_the_secret();
+        alter(&mut brokers, &[("delete.retention.ms", "30000")]);
+        alter(&mut brokers, &[("cleanup.policy", "compact"), ("max.compaction.lag.ms", "2000")]);
+        write(&mut brokers, None);
+        assert_erased(&mut brokers);
+        assert_eq!(holders_of(&brokers, KEY).len(), 3);
+        if restarts {
+            brokers.stop(brokers.nodes());
+            brokers.start();
+        }
+        brokers.simulation.run_for(Duration::from_secs(20) + PATIENCE);
+        assert_eq!(holders_of(&brokers, KEY), [""; 0]);
+    }
 }

@@ -105,7 +105,7 @@ pub(crate) async fn upgrade_at_startup(shard: &Rc<Shard>) {
     let is_too_old = || controller.image().metadata_level() < MetadataLevel::OLDEST;
     while is_too_old() {
         // This is refused if the image here only lags behind a higher level.
-        _ = super::submit_extension(shard, Extension::finalize(MetadataLevel::OLDEST)).await;
+        _ = controller.submit_extension(Extension::finalize(MetadataLevel::OLDEST)).await;
         if is_too_old() {
             shard.reactor.sleep(UPGRADE_INTERVAL / 10).await;
         }

@@ -85,7 +85,7 @@ apis! {
     CreatePartitions => admin::delegated, [Alter Topic] audited;
     CreateDelegationToken => security::create_delegation_token, [CreateTokens User] audited;
     RenewDelegationToken => security::renew_delegation_token, [anyone] audited;
-    ExpireDelegationToken => security::expire_delegation_token, [anyone] audited;
+    ExpireDelegationToken => security::expire_delegation_token, [Alter Cluster] audited;
     DescribeDelegationToken => security::describe_delegation_token,
         [Describe DelegationToken, DescribeTokens User];
     DeleteGroups => groups::delete_groups, [Delete Group] audited;

@@ -23,6 +23,7 @@ use ringlane_wire::messages::ManageRequest;
 
 use crate::cluster::{self, ControllerUnavailable, remote_heads, topic_creation};
 use crate::coordinator::{OFFSETS_TOPIC, partition_of};
+use crate::security::enforcement;
 use crate::shard::{InterBrokerClient, Shard, detach};
 use crate::{peers, tiering};
 
@@ -229,8 +230,13 @@ impl Host for ShardHost {
         mirror: &str,
         changes: Vec<AclChange>,
     ) -> LocalFuture<'_, Result<Outcome>> {
+        let creates = changes.iter().any(|change| change.is_created);
         let submit = acls::submit(self.shard.clone(), extension, mirror.to_owned(), changes);
         Box::pin(async move {
+            if creates {
+                enforcement::check_new_acls(&self.shard.image.current())
+                    .map_err(Error::unavailable)?;
+            }
             acls::wait_for_audit_log(&self.shard).await;
             // The change takes effect even if its round is interrupted.
             detach(&self.shard, submit, ()).await.map_err(no_controller)

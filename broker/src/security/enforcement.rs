@@ -1,5 +1,6 @@
 //! Keeps ACLs and nodes that would ignore them apart: such a node does not start while ACLs exist,
-//! and no ACL is created while such a broker runs. If they meet all the same, it is unhealthy.
+//! and no ACL is created while such a broker runs. If they meet all the same, a broker stops, and a
+//! controller is unhealthy.
 //!
 //! An empty `authorizer.class.name` says that the operator wants a node without an authorizer. It
 //! is exempt, which lets a cluster turn authorization off one node at a time.
@@ -23,8 +24,17 @@ pub(crate) fn ignores_acls(config: &BrokerConfig, image: &ClusterImage) -> bool 
     config.omits_authorizer() && image.records(RecordKind::ACLS).next().is_some()
 }
 
-/// Returns a live broker that would ignore a new ACL.
-pub(crate) fn ignoring_broker(image: &ClusterImage) -> Option<BrokerId> {
-    let mut live = image.brokers().filter(|broker| !broker.fenced);
-    live.find(|broker| broker.settings.contains_key(OMITTED)).map(|broker| broker.id)
+/// A live broker that would ignore a new ACL.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "Broker {} has no authorizer, and would ignore the ACLs; restart it with \
+     authorizer.class.name first.",
+    .0.0
+)]
+pub(crate) struct IgnoringBroker(BrokerId);
+
+/// Checks that every live broker would enforce a new ACL.
+pub(crate) fn check_new_acls(image: &ClusterImage) -> Result<(), IgnoringBroker> {
+    let ignoring = image.brokers().find(|it| !it.fenced && it.settings.contains_key(OMITTED));
+    ignoring.map_or(Ok(()), |broker| Err(IgnoringBroker(broker.id)))
 }

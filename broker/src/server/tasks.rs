@@ -7,7 +7,8 @@ use std::rc::Rc;
 use ringlane_reactor::{LocalFuture, Queue, Task};
 use tracing::debug;
 
-use crate::cluster::{self, credentials, features, liveness, preferred_leaders};
+use crate::cluster::liveness::{self, health};
+use crate::cluster::{self, credentials, features, preferred_leaders};
 use crate::connection::{limits, listener};
 use crate::logs::disks::missing::end_report_when_in_sync;
 use crate::logs::disks::{self, generations};
@@ -105,6 +106,7 @@ tasks! {
     "unseen logs"         Shard0 Background  Serving   AfterHandover forget_unseen_logs;
     "generations"         Shard0 Controller  Serving   AfterHandover generations::run;
     "missing logs"        Shard0 Controller  Serving   AfterHandover end_report_when_in_sync;
+    "ignored ACLs"        Shard0 Controller  Serving   AfterHandover health::stop_beside_acls;
     "heartbeats"          Shard0 Controller  Serving   AfterHandover liveness::beat;
     "balancer"            Shard0 Background  Serving   AfterHandover balancing::run;
     "failure detection"   Shard0 Controller  Serving   AfterHandover peers::watch;

@@ -282,3 +282,12 @@ fn a_rule_that_cannot_match_is_refused_by_every_command() {
     let said = cluster.admin(1, "apply --file -", user, None);
     assert!(said.contains("a host name would match nobody"), "{said}");
 }
+
+#[test]
+fn a_password_in_its_period_of_grace_becomes_the_current_one_again() {
+    let it = Secured::start();
+    it.admin(0, "apply -f -", FILES, Some("first"));
+    it.admin(0, "user set-password shop-app --password second --keep-old 1h", "", None);
+    it.admin(0, "apply -f -", FILES, Some("first"));
+    assert!(it.may_list("first") && !it.may_list("second"));
+}

@@ -1,5 +1,5 @@
-//! The calls about SCRAM users for which Kafka has no API. Both need Alter on the cluster.
-//! [`crate::ScramUsers`] makes them.
+//! The calls about SCRAM users for which Kafka has no API. Those that [`crate::ScramUsers`] makes
+//! need Alter on the cluster, and the list needs Describe.
 
 use serde::{Deserialize, Serialize};
 
@@ -61,4 +61,13 @@ pub struct RotatePassword {
 impl Call for RotatePassword {
     const NAME: &str = "users.rotate";
     type Response = ();
+}
+
+/// Asks which users can still log in with an old password.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ListRotatingUsers {}
+
+impl Call for ListRotatingUsers {
+    const NAME: &str = "users.rotating";
+    type Response = Vec<String>;
 }

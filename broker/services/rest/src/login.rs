@@ -1,5 +1,6 @@
 //! Finds out who has sent a request: by its password or token, or else by its certificate.
 
+use std::future::pending;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
@@ -79,6 +80,18 @@ async fn log_in(sessions: &Sessions, request: &Request) -> Result<String> {
     // Only the broker knows whom a token or a mapping rule stands for.
     let principal = manage::call(&session.client, &WhoAmI {}).await?;
     Ok(session.principal.get_or_init(|| principal).clone())
+}
+
+/// Returns once the user behind `principal` is deleted, if it has a password now.
+pub(crate) async fn deleted(service: &Service, principal: &str) {
+    let sessions = service.config.sessions.as_ref();
+    let has_password = |user: &&str| sessions.is_some_and(|it| it.cluster().has_password(user));
+    let Some(user) = principal.strip_prefix("User:").filter(has_password) else {
+        return pending().await;
+    };
+    while has_password(&user) {
+        service.reactor.sleep(RECHECK_INTERVAL).await;
+    }
 }
 
 /// Ends a stream whose token has expired, or whose password was changed.

@@ -125,6 +125,11 @@ impl Cluster {
         !self.mechanisms.is_empty()
     }
 
+    /// Returns whether `user` has a SCRAM password in the cluster.
+    pub fn has_password(&self, user: &str) -> bool {
+        !self.stamp_of(Some(user)).is_empty()
+    }
+
     pub(crate) fn stamp_of(&self, user: Option<&str>) -> Vec<u8> {
         self.password_stamp.as_ref().zip(user).map(|(stamp, user)| stamp(user)).unwrap_or_default()
     }

@@ -101,6 +101,7 @@ calls! {
     rest::consumer, ClusterAction;
     users::describe, Alter;
     users::rotate, Alter;
+    users::rotating, Describe;
     webhooks::create, Alter;
     webhooks::deliveries, Describe;
     webhooks::list, Describe;

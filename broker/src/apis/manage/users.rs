@@ -1,7 +1,9 @@
 //! The calls that describe a SCRAM user, and that change a password with a period of grace.
 
 use ringlane_acl::{Principal, Resource};
-use ringlane_client::users::{Dependents, DescribeUser, RotatePassword, Salt, UserInfo};
+use ringlane_client::users::{
+    Dependents, DescribeUser, ListRotatingUsers, RotatePassword, Salt, UserInfo,
+};
 use ringlane_controller::{ClusterImage, MetadataLevel, RecordChange};
 use ringlane_sasl::scram::{Credential, Hash};
 use ringlane_wire::ErrorCode;
@@ -25,6 +27,18 @@ pub(super) async fn describe(request: &Request, call: DescribeUser) -> Result<Us
         endpoints: endpoints::of_users(&image, &is_selected),
     };
     Ok(UserInfo { salts: Hash::ALL.into_iter().filter_map(salt).collect(), dependents })
+}
+
+pub(super) async fn rotating(
+    request: &Request,
+    _: ListRotatingUsers,
+) -> Result<Vec<String>, Failure> {
+    let (image, now_ms) = (request.shard.image.current(), request.shard.reactor.wall_clock_ms());
+    let has_old_password = |user: &&str| {
+        let mut all = Hash::ALL.into_iter().filter_map(|hash| users::passwords(&image, user, hash));
+        all.any(|passwords| passwords.valid(now_ms).count() > 1)
+    };
+    Ok(users::names(&image).into_iter().filter(has_old_password).map(str::to_owned).collect())
 }
 
 pub(super) async fn rotate(request: &Request, call: RotatePassword) -> Result<(), Failure> {

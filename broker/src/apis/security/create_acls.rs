@@ -35,14 +35,8 @@ async fn create(
         let text = format!("A request can create at most {CHANGES_MAX} ACLs.");
         return Err((ErrorCode::POLICY_VIOLATION, text));
     }
-    if let Some(broker) = enforcement::ignoring_broker(&request.shard.image.current()) {
-        let text = format!(
-            "Broker {} has no authorizer, and would ignore the ACLs; restart it with \
-             authorizer.class.name first.",
-            broker.0
-        );
-        return Err((ErrorCode::POLICY_VIOLATION, text));
-    }
+    enforcement::check_new_acls(&request.shard.image.current())
+        .map_err(|broker| (ErrorCode::POLICY_VIOLATION, broker.to_string()))?;
     let parsed: Vec<Result<Acl, Error>> = creations.iter().map(parse).collect();
     let changes: Vec<RecordChange> = parsed.iter().flatten().map(record).collect();
     let stored =

@@ -1,6 +1,6 @@
 //! What the handlers of SCRAM credentials and delegation tokens share.
 
-use ringlane_acl::Resource;
+use ringlane_acl::{Operation, Resource};
 use ringlane_controller::{Extension, Outcome, RecordChange};
 use ringlane_wire::ErrorCode;
 use serde_json::json;
@@ -86,7 +86,13 @@ fn plan(
 ) -> Result<(RecordChange, i64), ErrorCode> {
     let (image, now_ms) = (request.shard.image.current(), request.shard.reactor.wall_clock_ms());
     let mut token = settings.find(&image, hmac).ok_or(ErrorCode::DELEGATION_TOKEN_NOT_FOUND)?;
-    if !token.is_renewable_by(request.session.principal.name()) {
+    // Whoever may reset the owner's password could log in as the owner. Kafka has no such rule.
+    let revokes_as_administrator = || {
+        period_ms < 0
+            && request.shard.authorizer.is_enabled()
+            && request.authorize(Operation::Alter, Resource::CLUSTER)
+    };
+    if !token.is_renewable_by(request.session.principal.name()) && !revokes_as_administrator() {
         return Err(ErrorCode::DELEGATION_TOKEN_OWNER_MISMATCH);
     }
     if period_ms < 0 {

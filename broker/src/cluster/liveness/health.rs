@@ -1,5 +1,10 @@
 //! Whether this node can do its work, for `GET /health`.
 
+use std::rc::Rc;
+
+use ringlane_controller::RecordKind;
+use tracing::warn;
+
 use crate::security::enforcement;
 use crate::shard::Shard;
 
@@ -10,6 +15,22 @@ pub(crate) fn problem(shard: &Shard) -> Option<String> {
             Some(format!("the disk of the log directory {} is not responding", path.display()))
         }
         None => other_problem(shard).map(str::to_owned),
+    }
+}
+
+/// Stops this broker once it would ignore ACLs. They can be created while it is fenced or starts.
+pub(crate) async fn stop_beside_acls(shard: Rc<Shard>) {
+    let has_acls = shard.controller().image().records(RecordKind::ACLS).next().is_some();
+    if has_acls && !shard.authorizer.is_enabled() && !shard.config.omits_authorizer() {
+        warn!("authorizer.class.name is empty, so this broker ignores the cluster's ACLs");
+    }
+    while shard.config.omits_authorizer() {
+        let changed = shard.controller().changed();
+        if enforcement::ignores_acls(&shard.config, &shard.controller().image()) {
+            shard.lifecycle.fault.replace(Some(enforcement::IGNORED_ACLS.to_owned()));
+            return shard.lifecycle.failed.notify_all();
+        }
+        changed.await;
     }
 }
 

@@ -201,8 +201,9 @@ pub const SECURITY_SETTINGS: &[SecuritySetting] = rows! {
     "allow.everyone.if.no.acl.found" = "false", Boolean,
         "Allow every operation on a resource that has no ACL.";
     "ringlane.metrics.allowed.users" = "", Principals,
-        "With an authorizer: who gets the metrics that name topics, groups and users without \
-         having Describe on the cluster. User:* includes scrapers without a login.";
+        "With an authorizer: principals, separated by semicolons, who get the metrics that name \
+         topics, groups and users without having Describe on the cluster. User:* includes \
+         scrapers without a login.";
     "principal.builder.class" = "", Class(&[PRINCIPAL_BUILDER, strimzi::PRINCIPAL_BUILDER]),
         "Only Kafka's default and Strimzi's OAuth builder are supported.";
     "ringlane.remote.access.key.id" = "", Text,

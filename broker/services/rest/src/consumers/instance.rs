@@ -19,6 +19,7 @@ use crate::call::{Operation, Reply};
 use crate::caller::{Caller, check_topic_name};
 use crate::error::{self, Error, Result};
 use crate::json::{self, List, Number};
+use crate::login;
 use crate::service::{SHUTDOWN_GRACE, Service};
 
 /// Confluent's default.
@@ -152,6 +153,9 @@ async fn run(mailbox: Rc<Mailbox>, mut reader: Reader, held: impl Sized) {
     let reactor = &service.reactor;
     let mut expires_at = reactor.now() + IDLE_MAX;
     let mut unconfirmed = None;
+    // A deleted user cannot delete the instance, which would keep its partitions from the group.
+    let principal = reader.principal().to_owned();
+    let mut user_deleted = Box::pin(login::deleted(&service, &principal));
     let deletion = loop {
         let next = mailbox.waiting.borrow_mut().pop_front();
         let Some((operation, sender)) = next else {
@@ -161,7 +165,7 @@ async fn run(mailbox: Rc<Mailbox>, mut reader: Reader, held: impl Sized) {
                 service.shutdown.begun().await;
                 reactor.sleep_until(stop_at).await;
             };
-            let end = race(reactor.sleep_until(expires_at), stop);
+            let end = race(race(reactor.sleep_until(expires_at), user_deleted.as_mut()), stop);
             let request = mailbox.until(|| mailbox.has_waiting(|_| true));
             match race(race(request, end), Box::pin(reader.rejoin_due())).await {
                 Either::First(Either::First(())) => {}

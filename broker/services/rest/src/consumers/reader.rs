@@ -121,6 +121,10 @@ impl Reader {
         }
     }
 
+    pub(super) fn principal(&self) -> &str {
+        &self.caller.identity.principal
+    }
+
     /// Fetches as the caller at `address` from now on, because ACLs may name hosts.
     pub(super) fn act_from(&mut self, address: SocketAddr) {
         if address.ip() != self.caller.identity.address.ip() {

@@ -87,7 +87,7 @@ impl Declared {
 pub(super) enum Login {
     Accepted,
     Refused,
-    /// The listener has no SCRAM-SHA-512.
+    /// The listener has no SCRAM-SHA-512, or it may be an old password that is about to expire.
     Unknown,
 }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ringlane_client::cluster::{self, Reassignment};
 use ringlane_client::managed::{ListManaged, Names};
+use ringlane_client::users::ListRotatingUsers;
 use ringlane_client::{
     Admin, Client, ConfigResource, ConfigSource, Connection, Error, ScramUsers, TopicInfo, manage,
     route,
@@ -50,10 +51,15 @@ pub(super) async fn compare(
     {
         found.super_users = super_users(client).await?;
     }
+    let rotating = rotating_users(client).await?;
     for (name, password) in &declared.passwords {
         let exists = found.users.get(name).is_some_and(|it| it.mechanisms.contains(&Hash::Sha512));
         if let Some(password) = password.value.as_ref().filter(|_| exists) {
-            found.logins.insert(name.clone(), log_in(client, name, password).await);
+            let login = match log_in(client, name, password).await {
+                Login::Accepted if rotating.contains(name) => Login::Unknown,
+                login => login,
+            };
+            found.logins.insert(name.clone(), login);
         }
     }
     Ok(found)
@@ -153,6 +159,13 @@ async fn super_users(client: &Client) -> Result<BTreeSet<String>, Failure> {
         users.extend(principals.filter_map(|it| it.strip_prefix("User:")).map(str::to_owned));
     }
     Ok(users)
+}
+
+async fn rotating_users(client: &Client) -> Result<Vec<String>, Error> {
+    match manage::call(client, &ListRotatingUsers {}).await {
+        Err(error) if error.is_unsupported() => Ok(Vec::new()),
+        listed => listed,
+    }
 }
 
 /// A credential cannot be read, so only a login shows whether it has this password.

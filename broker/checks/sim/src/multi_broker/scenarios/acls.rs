@@ -174,6 +174,21 @@ fn acls_wait_until_every_broker_has_an_authorizer() {
 }
 
 #[test]
+fn a_broker_without_an_authorizer_stops_if_acls_were_created_while_it_was_fenced() {
+    let mut brokers = Brokers::serving(0);
+    guarded::enable(&mut brokers);
+    for node in [1, 2] {
+        brokers.stop([node]);
+        brokers.start();
+    }
+    brokers.isolate(3);
+    brokers.simulation.run_for(Duration::from_secs(30));
+    assert_eq!(add(&mut brokers, vec![acl(Deny, Read, TOPIC)]), None);
+    brokers.heal();
+    wait_for_error(&mut brokers, 3, "the cluster has ACLs");
+}
+
+#[test]
 fn a_restarted_controller_does_not_serve_by_its_stored_acls() {
     let mut brokers = secured(3);
     brokers.stop([3]);

@@ -17,8 +17,9 @@ use crate::client::decode;
 use crate::member::{CLIENT_PORT, CONTROLLER_PORT, address};
 use crate::multi_broker::Brokers;
 
-/// The frame with which a node opens a connection that only stays open.
-pub(super) const PROBE_PREAMBLE: &[u8] = b"\0\0\0\x06\x7fR\x01\x04\0\0";
+/// The frames with which a node opens a connection that only stays open.
+pub(super) const PROBE_HANDSHAKE: &[u8] = b"\0\0\0\x06\x7fR\x01\x05\xff\xff\
+    \0\0\0\x11\xff\xff\xff\xff\0\x07\0\x08\x04\0\0\xff\xff\xff\xff\0\0";
 
 const FAILOVER: Duration = Duration::from_secs(5);
 
@@ -132,15 +133,15 @@ fn a_starting_broker_does_not_serve_a_user_deleted_in_its_absence() {
         ["retired", "node"].map(|user| logged_in(&mut brokers, 1, user, async |session| session));
     let [mut deleted_link, mut valid_link] = ["retired", "node"].map(|user| {
         logged_in(&mut brokers, 1, user, async |session| {
-            session.write(PROBE_PREAMBLE.to_vec()).await;
+            session.write(PROBE_HANDSHAKE.to_vec()).await;
             session
         })
     });
     brokers.start();
-    connected(&mut brokers, 1, async move |Session { reactor, .. }| {
+    connected(&mut brokers, 1, async move |_| {
         assert_eq!((deleted.metadata().await, valid.metadata().await), (Err(CLOSED), Ok(())));
-        assert_eq!(deleted_link.receive().await, Err(CLOSED));
-        assert!(reactor.timeout(FAILOVER, valid_link.receive()).await.is_err(), "it was closed");
+        assert!(deleted_link.closes_within(FAILOVER).await);
+        assert!(!valid_link.closes_within(FAILOVER).await);
     });
 }
 
@@ -159,6 +160,26 @@ fn nodes_change_to_another_user_by_rolling_restarts() {
     }
     logged_in(&mut brokers, 1, "admin", async |mut session| session.alter("node", None).await);
     assert!(!accepts(&mut brokers, 1, "node", "first"));
+}
+
+#[test]
+fn an_administrator_revokes_the_token_of_another_user() {
+    let mut brokers = secured(4, 1);
+    brokers.set("authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer");
+    brokers.set("super.users=User:node");
+    brokers.start();
+    logged_in(&mut brokers, 1, "admin", async |mut owner| {
+        let token = Token::create(&mut owner, None).await.unwrap();
+        let (mut administrator, mut stranger) = (owner.another().await, owner.another().await);
+        administrator.log_in("node", "first", false).await.unwrap();
+        administrator.alter("app", Some("first")).await;
+        stranger.log_in("app", "first", false).await.unwrap();
+        let mismatch = ErrorCode::DELEGATION_TOKEN_OWNER_MISMATCH;
+        assert_eq!(token.clone().revoke(stranger).await, mismatch);
+        assert_eq!(token.renew(&mut administrator).await, mismatch);
+        assert_eq!(token.revoke(administrator).await, ErrorCode::NONE);
+        assert_eq!(visible_tokens(&mut owner).await, 0);
+    });
 }
 
 #[test]

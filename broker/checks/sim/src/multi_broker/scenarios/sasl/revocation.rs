@@ -10,8 +10,9 @@ use ringlane_reactor::Reactor;
 use ringlane_sasl::scram::Hash;
 use ringlane_transport::Dialer;
 use ringlane_wire::ErrorCode;
+use serde_json::json;
 
-use super::credentials::{PROBE_PREAMBLE, Token};
+use super::credentials::{PROBE_HANDSHAKE, Token};
 use super::secured;
 use super::session::Session;
 use crate::member::{CLIENT_PORT, CONTROLLER_PORT, address};
@@ -173,7 +174,7 @@ fn a_new_password_spares_only_the_links_of_the_user_that_the_settings_give_to_no
             let mut link = Session::open(admin.reactor(), address(1, CONTROLLER_PORT)).await;
             admin.reactor().sleep(SECOND).await;
             link.log_in(user, "first", false).await.unwrap();
-            link.write(PROBE_PREAMBLE.to_vec()).await;
+            link.write(PROBE_HANDSHAKE.to_vec()).await;
             assert!(!link.closes_within(SECOND).await);
             ScramUsers::new(admin).set(user, &BOTH, "second", drop).await.unwrap();
             assert_eq!(link.closes_within(SECOND).await, closes, "{user}");
@@ -213,5 +214,27 @@ fn the_http_services_forget_a_password_at_once() {
         expect(&new, 200).await;
         users.delete("app", None).await.unwrap();
         expect(&new, 401).await;
+    });
+}
+
+#[test]
+fn a_rest_consumer_instance_leaves_its_group_with_its_user() {
+    let mut brokers = secured(5, 1);
+    brokers.set("ringlane.rest.listener=0.0.0.0:8082");
+    brokers.set("group.initial.rebalance.delay.ms=0");
+    brokers.start();
+    with_app(&mut brokers, async |admin| {
+        Admin::new(admin).create_topic(&NewTopic::new("t", 1)).await.unwrap();
+        let (users, reactor) = (ScramUsers::new(admin), admin.reactor());
+        let app = browser_of(reactor, 8082, "app:first");
+        let instance = "/consumers/g/instances/i";
+        assert_eq!(app.call("POST", "/consumers/g", &json!({ "name": "i" })).await.0, 200);
+        let subscription = format!("{instance}/subscription");
+        assert_eq!(app.call("POST", &subscription, &json!({ "topics": ["t"] })).await.0, 204);
+        assert_eq!(app.get(&format!("{instance}/records")).await.0, 200);
+        users.delete("app", None).await.unwrap();
+        reactor.sleep(SECOND * 10).await;
+        users.set("app", &BOTH, "first", drop).await.unwrap();
+        assert_eq!(app.get(&subscription).await.0, 404);
     });
 }

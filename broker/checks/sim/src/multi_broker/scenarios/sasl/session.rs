@@ -66,7 +66,9 @@ impl Session {
 
     /// Returns whether the broker closes the idle connection within `wait`.
     pub(super) async fn closes_within(&mut self, wait: Duration) -> bool {
-        self.reactor.clone().timeout(wait, self.receive()).await == Ok(Err(CLOSED))
+        let reactor = self.reactor.clone();
+        let closed = async { while self.receive().await != Err(CLOSED) {} };
+        reactor.timeout(wait, closed).await.is_ok()
     }
 
     pub(super) async fn metadata(&mut self) -> Result<(), ErrorCode> {

@@ -1,5 +1,6 @@
 //! Keeps the owner of a data directory, so that the broker's user can open what a command writes.
 
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use ringlane_reactor::FileOwner;
@@ -39,8 +40,12 @@ pub fn keep(dir: &Path) -> Result<(), String> {
 fn used_directory(dir: &Path) -> Option<(PathBuf, FileOwner)> {
     // Not `parent()`: `dir` may be "." or lead through a link.
     [dir.to_path_buf(), dir.join("..")].into_iter().find_map(|data| {
-        let owner = FileOwner::of(&data.join(META_PROPERTIES)).ok()?;
-        Some((data, owner))
+        let owner = match FileOwner::of(&data.join(META_PROPERTIES)) {
+            // A broker closes its directories to other users.
+            Err(error) if error.kind() == ErrorKind::PermissionDenied => nearest_owner(&data),
+            owner => owner.ok(),
+        };
+        Some((data, owner?))
     })
 }
 

@@ -75,8 +75,9 @@ impl Value for OffsetReset {
 /// Parses `PnDTnHnMn.nS`. The result fits into an `i64` of milliseconds.
 fn iso_duration(text: &str) -> Option<Duration> {
     let span = jiff::fmt::temporal::SpanParser::new().parse_span(text).ok()?;
-    // Java takes neither weeks nor longer units.
-    let span = (span.get_weeks() == 0).then_some(span)?;
+    // Java takes neither weeks nor longer units, and a fraction only of a second.
+    let has_bad_fraction = text.contains(['.', ',']) && !text.ends_with(['S', 's']);
+    let span = (span.get_weeks() == 0 && !has_bad_fraction).then_some(span)?;
     span.to_duration(jiff::SpanRelativeTo::days_are_24_hours()).ok()?.try_into().ok()
 }
 

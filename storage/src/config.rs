@@ -294,7 +294,7 @@ pub struct IoConfig {
     pub direct_cache_bytes_max: u64,
     /// From this many unchanged bytes on, checkpoints keep them in a base file. 0: never.
     pub checkpoint_base_bytes: u64,
-    /// How often the journal erases what it already had the time before. `None`: only at a shutdown.
+    /// How often the journal erases what it already had the time before. `None`: at a shutdown.
     pub erase_interval: Option<Duration>,
 }
 

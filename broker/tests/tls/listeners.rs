@@ -13,8 +13,10 @@ use crate::support::ports::free_ports;
 const PROTOCOLS: [&str; 4] = ["SSL", "SASL_SSL", "SASL_PLAINTEXT", "PLAINTEXT"];
 
 /// The first frames of a controller, and of a follower.
-const CONTROLLER: &[u8] = b"\0\0\0\x06\x7fR\x01\x01\0\0";
-const FOLLOWER: &[u8] = b"\0\0\0\x06\x7fR\x01\x03\0\0";
+const CONTROLLER: &[u8] = b"\0\0\0\x06\x7fR\x01\x05\xff\xff\
+    \0\0\0\x11\xff\xff\xff\xff\0\x07\0\x08\x01\0\0\xff\xff\xff\xff\0\0";
+const FOLLOWER: &[u8] = b"\0\0\0\x06\x7fR\x01\x05\xff\xff\
+    \0\0\0\x11\xff\xff\xff\xff\0\x07\0\x08\x03\0\0\xff\xff\xff\xff\0\0";
 
 fn start(site: &Site, more: &str) -> Launch {
     let listeners = PROTOCOLS.map(|name| format!("{name}://127.0.0.1:0")).join(",");

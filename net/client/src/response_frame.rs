@@ -1,5 +1,5 @@
-//! A response as it arrived, and the future of one. The frame is kept, so that what is decoded from it borrows and records
-//! can be shared slices of it.
+//! A response as it arrived, and the future of one. The frame is kept, so that what is decoded from
+//! it borrows and records can be shared slices of it.
 
 use std::rc::Rc;
 

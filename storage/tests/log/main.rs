@@ -1,5 +1,5 @@
-//! The log's scenarios and models, one topic a file, in one binary: a test binary of its own takes as
-//! long to link as its tests to run.
+//! The log's scenarios and models, one topic a file, in one binary: a test binary of its own takes
+//! as long to link as its tests to run.
 
 mod background_budget;
 mod closed_loop;

@@ -13,16 +13,16 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("ringlane-model", &[]),
     ("ringlane-batch", &[]),
     ("ringlane-reactor", &[]),
-    ("ringlane-schemas", &["properties"]),
+    ("ringlane-schemas", &[]),
     ("ringlane-wire", &[]),
-    ("ringlane-sasl", &["reactor"]),
+    ("ringlane-sasl", &["properties", "reactor"]),
     ("ringlane-storage", &["batch", "reactor"]),
-    ("ringlane-remote", &["storage", "http", "transport", "batch", "reactor"]),
+    ("ringlane-remote", &["properties", "storage", "http", "transport", "batch", "reactor"]),
     ("ringlane-tuning", &["reactor"]),
     ("ringlane-properties", &["reactor"]),
     ("ringlane-transport", &["sasl", "properties", "wire", "reactor"]),
     ("ringlane-client", &["acl", "transport", "sasl", "wire", "batch", "reactor"]),
-    ("ringlane-http", &["transport", "reactor"]),
+    ("ringlane-http", &["properties", "transport", "reactor"]),
     ("ringlane-service", &["http", "client", "transport", "sasl", "wire", "reactor"]),
     (
         "ringlane-console",
@@ -43,7 +43,18 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("ringlane-registry", &["schemas", "service", "http", "client", "batch", "reactor"]),
     (
         "ringlane-rest",
-        &["registry", "schemas", "service", "http", "client", "wire", "batch", "reactor"],
+        &[
+            "properties",
+            "transport",
+            "registry",
+            "schemas",
+            "service",
+            "http",
+            "client",
+            "wire",
+            "batch",
+            "reactor",
+        ],
     ),
     (
         "ringlane-iceberg",
@@ -66,10 +77,33 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("ringlane-controller", &["storage", "batch", "reactor"]),
     ("ringlane-coordinator", &["wire", "batch", "reactor"]),
     ("ringlane-isr", &["controller", "sorted", "batch", "reactor"]),
-    ("ringlane-mirror", &["acl", "controller", "client", "sasl", "wire", "batch", "reactor"]),
+    (
+        "ringlane-mirror",
+        &[
+            "properties",
+            "transport",
+            "acl",
+            "controller",
+            "client",
+            "sasl",
+            "wire",
+            "batch",
+            "reactor",
+        ],
+    ),
     (
         "ringlane-command",
-        &["registry", "storage", "http", "client", "transport", "properties", "wire", "reactor"],
+        &[
+            "batch",
+            "registry",
+            "storage",
+            "http",
+            "client",
+            "transport",
+            "properties",
+            "wire",
+            "reactor",
+        ],
     ),
     (
         "ringlane-cli",
@@ -111,8 +145,9 @@ const ARROWS: &[(&str, &[&str])] = &[
     (
         "ringlane-record-tools",
         &[
+            "command",
+            "properties",
             "batch",
-            "cli",
             "client",
             "config",
             "controller",
@@ -149,6 +184,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     (
         "ringlane",
         &[
+            "command",
             "acl",
             "cli",
             "features",
@@ -199,6 +235,8 @@ const ARROWS: &[(&str, &[&str])] = &[
     (
         "ringlane-sim",
         &[
+            "acl",
+            "config",
             "",
             "iceberg",
             "registry",

@@ -1,4 +1,4 @@
-//! Every public function has a caller. The compiler cannot tell, because another crate might be one.
+//! Every public function has a caller. The compiler cannot tell that for other crates.
 
 use std::collections::BTreeSet;
 

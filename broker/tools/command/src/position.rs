@@ -1,4 +1,4 @@
-//! A place in a topic's partitions, as it is written on the command line, and the offsets that it means.
+//! A place in a topic's partitions, as the command line writes it, and the offsets that it means.
 
 mod last;
 

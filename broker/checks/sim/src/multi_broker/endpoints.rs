@@ -63,7 +63,7 @@ impl Sender<'_> {
         if self.rng.one_in(2) {
             return Some(Some(SECOND));
         }
-        let revoke = RevokeEndpoint { name: NAME.into(), ..RevokeEndpoint::default() };
+        let revoke = RevokeEndpoint { name: NAME.into() };
         self.change(scheme, &revoke).await;
         (!may_be_created_again).then_some(None)
     }

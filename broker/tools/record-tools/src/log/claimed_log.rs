@@ -1,5 +1,5 @@
-//! What a start would do with the directories of a data directory: what the storage says of each log, and what it is to the
-//! cluster, by the controller's data.
+//! What a start would do with the directories of a data directory: what the storage says of each
+//! log, and what it is to the cluster, by the controller's data.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -11,7 +11,8 @@ use ringlane_reactor::Disk;
 use ringlane_storage::inspect::{LogRecovery, PartitionPath, log_recoveries};
 use ringlane_storage::{LogKey, StorageError};
 
-/// A log, and what its directory is to the cluster; `None` where nothing says what topics there are.
+/// A log, and what its directory is to the cluster; `None` where nothing says what topics there
+/// are.
 pub(super) struct ClaimedLog {
     pub(super) log: LogRecovery,
     claim: Option<Claim>,
@@ -64,8 +65,8 @@ pub(super) async fn image(
     Ok(image)
 }
 
-/// What a start would do with the logs in the data directory `dir`, which are `partitions`; how far those come that are
-/// `wanted`.
+/// What a start would do with the logs in the data directory `dir`, which are `partitions`; how far
+/// those come that are `wanted`.
 pub(super) async fn foretell(
     disk: &Disk,
     dir: &Path,
@@ -88,7 +89,8 @@ pub(super) async fn foretell(
     Ok(told)
 }
 
-/// A directory that is not the log that it says is set aside, unless it may be all that there is of that, or is in the way.
+/// A directory that is not the log that it says is set aside, unless it may be all that there is of
+/// that, or is in the way.
 fn judge_misnamed(told: &mut [ClaimedLog]) {
     let logs = told.iter().filter(|told| told.claim == Some(Claim::Log));
     let there: BTreeSet<LogKey> = logs.filter_map(ClaimedLog::key).collect();

@@ -22,8 +22,9 @@ use crate::multi_broker::{Brokers, address, guarded, network, proxies};
 /// The version 2 header of a health check.
 const LOCAL: &[u8] = b"\r\n\r\n\0\r\nQUIT\n\x20\0\0\0";
 
-/// The first frame of a node that only watches whether the broker runs.
-const NODE_PROBE: &[u8] = b"\0\0\0\x06\x7fR\x01\x04\0\0";
+/// The first frames of a node that only watches whether the broker runs.
+const NODE_PROBE: &[u8] = b"\0\0\0\x06\x7fR\x01\x05\xff\xff\
+    \0\0\0\x11\xff\xff\xff\xff\0\x07\0\x08\x04\0\0\xff\xff\xff\xff\0\0";
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -154,7 +155,8 @@ async fn served(reactor: &Reactor, header: &[u8], count: usize) -> usize {
 }
 
 async fn closes_within(reactor: &Reactor, stream: &Stream, limit: Duration) -> bool {
-    reactor.timeout(limit, stream.read()).await.is_ok()
+    let closed = async { while stream.read().await.is_ok_and(|bytes| !bytes.is_empty()) {} };
+    reactor.timeout(limit, closed).await.is_ok()
 }
 
 #[test]

@@ -14,8 +14,7 @@ fn producer_id(brokers: &mut Brokers) -> i64 {
 }
 
 pub(super) fn restore_call() -> Restore {
-    let restore = Restore { topic: TOPIC.to_owned(), ..Restore::default() };
-    restore
+    Restore { topic: TOPIC.to_owned(), ..Restore::default() }
 }
 
 /// Returns a new cluster that owns the store.

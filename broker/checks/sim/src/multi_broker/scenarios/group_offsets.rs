@@ -15,8 +15,8 @@ const GROUP: &str = "billing";
 const DAY_MS: i64 = 86_400_000;
 
 /// Returns a cluster in which the group has committed the offset 1 of two records.
-fn committed() -> Brokers {
-    let mut brokers = Brokers::new(Options::seed(0), 3);
+fn committed(seed: u64) -> Brokers {
+    let mut brokers = Brokers::new(Options::seed(seed), 3);
     brokers.set(&format!("controller.quorum.voters=1@{}", address(1, CONTROLLER_PORT)));
     [2, 3].into_iter().for_each(|node| brokers.member_mut(node).is_controller = false);
     brokers.set("offsets.retention.check.interval.ms=1000");
@@ -45,10 +45,10 @@ fn coordinator(brokers: &mut Brokers) -> i32 {
 
 #[test]
 fn a_coordinator_that_has_not_heard_of_a_partition_does_not_deny_its_offset() {
-    let mut brokers = committed();
-    let stale = coordinator(&mut brokers);
+    // The seed places the coordinator, and the controller's own broker cannot lag.
+    let mut clusters = (0..20).map(committed).map(|mut it| (coordinator(&mut it), it));
+    let (stale, mut brokers) = clusters.find(|(node, _)| *node != 1).expect("some seed has it");
     let (other, host) = (brokers.member(1).host, brokers.member(stale).host);
-    assert_ne!(stale, 1, "the controller's own broker cannot lag");
     brokers.simulation.block_connections(other, host, Some(CONTROLLER_PORT));
     brokers.simulation.block_connections(host, other, Some(CONTROLLER_PORT));
     let answer = brokers.client_of(1, async |mut client| {
@@ -66,7 +66,7 @@ fn a_coordinator_that_has_not_heard_of_a_partition_does_not_deny_its_offset() {
 
 #[test]
 fn an_offset_expires_once_a_record_after_it_is_deleted() {
-    let mut brokers = committed();
+    let mut brokers = committed(0);
     skip_time(&mut brokers, 30 * DAY_MS);
     for (log_start, expected) in [(1, Some(1)), (2, None)] {
         let delete = async move |mut it| admin::delete_records(&mut it, TOPIC, 0, log_start).await;

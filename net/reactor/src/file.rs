@@ -337,7 +337,8 @@ impl Disk {
         })
     }
 
-    /// Creates the temporary file of the next [`Disk::replace`] now, so that it needs no inode then.
+    /// Creates the temporary file of the next [`Disk::replace`] now, so that it needs no inode
+    /// then.
     pub async fn keep_spare(&self, path: &Path) {
         let _ = self.open(&temporary(path), OpenOptions::CREATE_EMPTY).await;
     }

@@ -13,7 +13,8 @@ use crate::writer::Writer;
 pub enum Records<'a> {
     /// Bytes inside a received frame: what decoding gives. `Bytes::slice_ref` on the frame turns it into a shared slice.
     Borrowed(&'a [u8]),
-    /// Shared slices, one after another: encoding hands large ones through without copying (see `Writer::put_shared`).
+    /// Shared slices, one after another: encoding hands large ones through without copying (see
+    /// `Writer::put_shared`).
     Parts(Vec<Bytes>),
     /// So many bytes that whoever sends the message has elsewhere, as in a file: encoding leaves their place free (see
     /// `Writer::put_elsewhere`).

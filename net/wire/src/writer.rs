@@ -141,7 +141,8 @@ impl Writer {
         })
     }
 
-    /// The same, where `elsewhere` gives those that `Writer::put_elsewhere` left a place for, in order.
+    /// The same, where `elsewhere` gives those that `Writer::put_elsewhere` left a place for, in
+    /// order.
     #[must_use]
     pub(crate) fn finish_around<T: From<Bytes>>(
         mut self,

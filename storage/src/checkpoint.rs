@@ -6,5 +6,6 @@ pub(crate) mod log_part;
 pub(crate) mod log_state;
 pub(crate) mod rounds;
 pub(crate) mod shard_file;
+pub(crate) mod shard_state;
 pub(crate) mod unwritable;
 pub(crate) mod writeout;

@@ -30,7 +30,7 @@ mod unfinished;
 mod volumes;
 mod write_buffer;
 
-pub use checkpoint::rounds::RoundStats;
+pub use checkpoint::shard_state::RoundStats;
 pub use compaction::{Cleanable, Cleaned, Cleaner, CleanerStats};
 pub use config::{
     CleanerConfig, CompactionConfig, IoConfig, LogConfig, LogManagerConfig, SegmentWriter,
@@ -58,8 +58,8 @@ pub use log_directory::{
     CONTROLLER_DATA_MARKER, ClaimedDirectory, Found, LogDirectory, PartitionDirectory,
 };
 pub use manager::faults::LogFaults;
-pub use manager::file_clock::OpenLogs;
 pub use manager::reserve::{release_reserve_if_full, reserve_bytes};
+pub use manager::state::OpenLogs;
 pub use manager::{LogManager, SharedResources};
 pub use producer_state::ProducerEntry;
 pub use producer_state::ages::ProducerAges;

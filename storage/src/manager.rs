@@ -15,6 +15,7 @@ pub(crate) mod presence;
 pub(crate) mod removals;
 pub(crate) mod reserve;
 mod shared;
+pub(crate) mod state;
 mod upkeep;
 
 use std::cell::{OnceCell, RefCell};
@@ -26,9 +27,9 @@ use std::sync::Arc;
 use ringlane_batch::Offset;
 use ringlane_reactor::{Device, Notify, Permit, Queue, Reactor, Semaphore, SharedPool};
 
-use crate::checkpoint::rounds::Rounds;
 use crate::checkpoint::shard_file::{CheckpointRecord, ShardCheckpoint};
-use crate::checkpoint::unwritable::{self, Unwritable, forget_unwritable, needs_whole_journal};
+use crate::checkpoint::shard_state::{Rounds, Unwritable};
+use crate::checkpoint::unwritable::{self, forget_unwritable, needs_whole_journal};
 use crate::config::{IoConfig, LogManagerConfig};
 use crate::error::StorageError;
 use crate::journal::{Eraser, Extent, Journal, JournalStats, journal_directory};
@@ -39,12 +40,8 @@ use crate::log::write::{BufferMemory, WriteOnceStats, Writer};
 use crate::recovery::recovered::Recovered;
 use crate::segment::cold_pages::ColdPages;
 use crate::types::LogKey;
-use departed::Departed;
 use faults::{Faults, LogFaults};
-use file_clock::{FileClock, OpenLogs};
-use opening::DeferredJournal;
-use removals::Removals;
-use reserve::Allowance;
+use state::{Allowance, DeferredJournal, Departed, FileClock, OpenLogs, Removals};
 
 pub use shared::LogManager;
 pub(crate) use shared::{AbandonedCopy, ManagerShared};

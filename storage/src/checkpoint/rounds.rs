@@ -3,21 +3,20 @@
 //! has logs. The shard's file then says so, and the journal's groups from before the round are
 //! free.
 
-use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
-use ringlane_reactor::{BackgroundWork, Instant, Lane, OneshotSender, Semaphore, oneshot};
+use ringlane_reactor::{BackgroundWork, Lane, oneshot};
 
-use super::base::CheckpointWriter;
 use super::log_part::{CheckpointPlan, finish_checkpoint, mark_clean, mark_dirty, plan_checkpoint};
 use super::shard_file::path;
+use super::shard_state::RoundStats;
 use super::unwritable::{
     is_unwritable, needs_whole_journal, salvage_unwritable, take_offline_and_salvage,
     take_unwritable_offline, wait_for_entries_to_salvage,
 };
-use super::writeout::{Writeout, write_out_paced};
+use super::writeout::write_out_paced;
 use crate::error::{StorageError, is_not_begun};
 use crate::journal::{Journal, Mark, resize};
 use crate::log::Log;
@@ -33,48 +32,6 @@ const IDLE_INTERVAL: Duration = Duration::from_secs(5);
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// How many bytes may be appended before other tasks run.
 const STRETCH_BYTES: u64 = 64 << 10;
-
-/// What the rounds of checkpoints have done since the manager was made.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct RoundStats {
-    /// Rounds that ended, well or not.
-    pub rounds: u64,
-    /// Whether one runs.
-    pub running: bool,
-    /// All syncs of the file system together.
-    pub sync_time: Duration,
-    /// The longest of them.
-    pub sync_time_max: Duration,
-}
-
-/// The state of a shard's rounds.
-#[derive(Default)]
-pub(crate) struct Rounds {
-    stats: Cell<RoundStats>,
-    writeout: Writeout,
-    /// Logs that changed since the last round began.
-    dirty: RefCell<Vec<Log>>,
-    waiting: RefCell<Vec<OneshotSender<Result<(), String>>>>,
-    wanted: Cell<bool>,
-    /// The shutdown has recorded that no group is needed, and may have erased them all.
-    pub(crate) is_journal_released: Cell<bool>,
-    /// The next round syncs though no log may have changed.
-    probes: Cell<bool>,
-    running: Cell<bool>,
-    sync_mutex: Semaphore,
-    files_mutex: Semaphore,
-    writer: Cell<CheckpointWriter>,
-    /// Appended since the last round began.
-    bytes: Cell<u64>,
-    /// When that was.
-    began: Cell<Instant>,
-    /// How many files the journal may use beyond its configuration.
-    extra_files: Cell<u32>,
-    /// The device's checkpoint clock when this shard last looked.
-    seen_clock: Cell<u64>,
-    /// Bytes appended since other tasks last ran.
-    stretch: Cell<u64>,
-}
 
 impl LogManager {
     /// Makes everything durable that was appended before the call, and moves the recovery points

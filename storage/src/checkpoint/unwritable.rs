@@ -8,11 +8,10 @@
 //! is made when the last entry is durable, and the trim ends behind it. If that fails, the
 //! directory goes offline, with its journal as it is.
 
-use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::log_part::{is_journaled, last_sequence};
+use super::shard_state::UnwritableLog;
 use crate::error::StorageError;
 use crate::journal::Mark;
 use crate::log::Log;
@@ -22,17 +21,6 @@ use crate::types::LogKey;
 
 /// How often to check whether the journal has made its entries durable.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
-
-/// The logs of a shard that cannot be written.
-#[derive(Default)]
-pub(crate) struct Unwritable(RefCell<BTreeMap<LogKey, UnwritableLog>>);
-
-struct UnwritableLog {
-    log: Log,
-    reason: String,
-    /// Its journal entries are in a salvage file, or a start will put them there.
-    is_salvaged: bool,
-}
 
 /// Takes `log` offline because its files cannot be written, for `reason`. The rounds leave it out
 /// from now on.

@@ -2,12 +2,12 @@
 //! write all of it. The journal's next groups would wait behind that burst. What is left when the
 //! round begins is written within the device's budget.
 
-use std::cell::Cell;
 use std::time::Duration;
 
 use ringlane_reactor::Instant;
 
 use super::log_part::start_writeout;
+use super::shard_state::Writeout;
 use crate::log::Log;
 use crate::manager::LogManager;
 
@@ -26,15 +26,6 @@ const PACED_MAX: Duration = Duration::from_millis(500);
 
 /// How many logs are looked at in one step.
 const LOOKS_MAX: usize = 64;
-
-/// The position of the writeout among the logs that changed since the last round.
-#[derive(Default)]
-pub(crate) struct Writeout {
-    /// Appended since the last step.
-    bytes: Cell<u64>,
-    stepped_at: Cell<Instant>,
-    next: Cell<usize>,
-}
 
 impl Writeout {
     /// Notes appended bytes, and now and then starts the writeout of as many.

@@ -17,6 +17,7 @@ mod memory;
 mod queue_writer;
 mod remainder;
 pub(super) mod route;
+mod shard_state;
 mod stats;
 pub(crate) mod sync;
 pub(crate) mod write_buffers;
@@ -24,35 +25,22 @@ mod write_once;
 
 use std::cell::Cell;
 
-use ringlane_reactor::{Instant, Reactor};
+use ringlane_reactor::Reactor;
 
 use super::Log;
 use super::batch_cache::CacheBudget;
 use crate::config::LogManagerConfig;
-use group_sync::GroupSync;
-use queue_writer::QueueWriter;
-use write_buffers::WriteBuffers;
-use write_once::WriteOnce;
+use shard_state::{GroupSync, QueueWriter, WriteBuffers, WriteOnce};
 
 pub(super) use congestion::wrote_inline;
 pub use memory::BufferMemory;
 pub(crate) use memory::MemoryShare;
 pub(super) use queue_writer::queue_changed;
+pub(crate) use shard_state::Writer;
 pub(crate) use stats::TRACE;
 pub use stats::WriteOnceStats;
 pub(super) use write_once::count_bypass;
 pub(crate) use write_once::must_bypass;
-
-/// The state that the logs of one shard and log directory share in order to write.
-pub(crate) struct Writer {
-    write_buffers: WriteBuffers,
-    write_once: WriteOnce,
-    queue_writer: QueueWriter,
-    sync: GroupSync,
-    memory: MemoryShare,
-    /// Until then, workers do all writes that can be left to them.
-    congested_until: Cell<Instant>,
-}
 
 impl Writer {
     pub(crate) fn new(reactor: &Reactor, config: &LogManagerConfig) -> Self {

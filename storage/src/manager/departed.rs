@@ -6,7 +6,6 @@
 //! `<topic id>-<partition>.<number>.left`. It goes when a checkpoint has freed the old entries.
 //! At startup it shows that a log of the same name in another directory does not need them.
 
-use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::PathBuf;
@@ -14,22 +13,13 @@ use std::path::PathBuf;
 use ringlane_reactor::OpenOptions;
 
 use super::LogManager;
+use super::state::DepartedLog;
 use crate::checkpoint::log_part::{is_journaled, last_sequence};
 use crate::error::StorageError;
 use crate::journal::journal_directory;
 use crate::log::Log;
 use crate::recovery::departed::{last_entries_in, path};
 use crate::types::LogKey;
-
-/// The deleted logs that this shard's journal or checkpoint file still knows.
-#[derive(Default)]
-pub(crate) struct Departed(RefCell<Vec<DepartedLog>>);
-
-struct DepartedLog {
-    file: PathBuf,
-    /// The journal's groups before this one have all of its entries.
-    groups_end: u64,
-}
 
 /// Forgets `log`, which is being deleted, and tells all shards so. Its directory still has its name:
 /// no shard has created the log anew.

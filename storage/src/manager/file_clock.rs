@@ -2,12 +2,12 @@
 //! They close them after a while, or when others need descriptors. A clock picks the logs: one that
 //! was used since the hand came by gets a second chance.
 
-use std::cell::{Cell, RefCell};
-use std::collections::VecDeque;
+use std::cell::Cell;
 use std::rc::{Rc, Weak};
 
 use ringlane_reactor::{File, Permit, Reactor, Semaphore};
 
+use super::state::{FileClock, OpenLogs};
 use crate::checkpoint::log_part::{close_files_if_unused, watch_files};
 use crate::log::{Log, LogShared};
 use crate::segment::Files;
@@ -17,14 +17,6 @@ const LOOKS_PER_TURN: usize = 32;
 
 /// How many logs open their files at a time.
 const OPENING_MAX: usize = 64;
-
-/// The logs that have open files, each once, and how many may. The log directories of a shard can
-/// share one, so that a directory with many busy logs uses what the others leave. Cheap to clone.
-#[derive(Clone)]
-pub struct OpenLogs {
-    max: usize,
-    logs: Rc<RefCell<VecDeque<Weak<LogShared>>>>,
-}
 
 impl OpenLogs {
     /// Allows `max` logs to have open files.
@@ -51,16 +43,6 @@ impl OpenLogs {
         self.logs.borrow_mut().push_back(Rc::downgrade(&log));
         None
     }
-}
-
-/// A directory's access to its [`OpenLogs`]. Its lanes are its own, so a hung disk stops no other.
-pub(crate) struct FileClock {
-    max: usize,
-    /// Each lane lets one log after the other open its files. A log only counts once they are open,
-    /// so a request for many logs must not open all at once.
-    lanes: Vec<Semaphore>,
-    next_lane: Cell<usize>,
-    open: OpenLogs,
 }
 
 impl FileClock {

@@ -1,28 +1,18 @@
 //! Opens the journal of a shard's log directory: at startup, or when its first log arrives. A shard
 //! with logs on one drive then needs no journal on the others.
 
-use std::cell::Cell;
 use std::io;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
-use ringlane_reactor::{Backoff, Reactor, Semaphore, oneshot};
+use ringlane_reactor::{Backoff, Reactor, oneshot};
 
 use super::reserve::{claim_space, restore_reserve};
+use super::state::DeferredJournal;
 use super::{LogManager, ManagerShared};
 use crate::config::IoConfig;
 use crate::error::StorageError;
 use crate::journal::{Eraser, Extent, Journal, grow, journal_directory, remove_journal};
-
-/// A journal that startup has left unopened.
-#[derive(Default)]
-pub(super) struct DeferredJournal {
-    is_pending: Cell<bool>,
-    /// A log has asked for the journal, and may not be in the manager's list yet.
-    was_required: Cell<bool>,
-    /// Held while it is being opened.
-    mutex: Semaphore,
-}
 
 impl DeferredJournal {
     /// Keeps the journal from being opened. Returns whether it was still pending.

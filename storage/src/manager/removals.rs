@@ -3,57 +3,20 @@
 //! One after the other goes in the background, because the file system takes long to free large
 //! files. After a start, the delay begins again.
 
-use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use ringlane_reactor::{Instant, Notify, PendingDeletion, race};
+use ringlane_reactor::{Instant, race};
 
 use super::LogManager;
 use super::departed::sync_journal_directory;
+use super::state::{Kind, LogDelay, Paths, Removal, Removals};
 use crate::recovery::salvage;
 use crate::types::LogKey;
 
 /// No file waits longer than ten years for its removal. Larger times do not fit the clock.
 const DELAY_MAX: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
-
-/// Returns the current delay of a log's files. `None` once the log is closed or deleted, because
-/// its directory is not ours any more.
-pub(crate) type LogDelay = Box<dyn Fn() -> Option<Duration>>;
-
-enum Paths {
-    Directory(PathBuf),
-    Files(Vec<PathBuf>, LogDelay),
-}
-
-struct Removal {
-    paths: Paths,
-    pending: PendingDeletion,
-    deleted_at: Instant,
-}
-
-/// The removals of one kind have the same delay, so only the oldest one can be due.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Kind {
-    /// Directories whose records another one has.
-    Leftover,
-    DeletedLog,
-    SegmentsOf(LogKey),
-}
-
-/// What a shard has to remove in one log directory.
-#[derive(Default)]
-pub(crate) struct Removals {
-    /// The oldest first. No queue is empty.
-    waiting: RefCell<BTreeMap<Kind, VecDeque<Removal>>>,
-    pub(crate) delay: Cell<Duration>,
-    is_running: Cell<bool>,
-    /// When the task looks at the queues next. `None` while it does.
-    wakes_at: Cell<Option<Instant>>,
-    due_earlier: Notify,
-}
 
 impl Removals {
     /// The delay is read each time, because whoever notices a mistake may raise it.

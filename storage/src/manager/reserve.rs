@@ -1,11 +1,10 @@
 //! Keeps the space that deleting, trimming and starting need on a full disk. Appends stop while
 //! some is still free. In case another program takes that, a file holds as much again.
 
-use std::cell::Cell;
 use std::path::Path;
 use std::time::Duration;
 
-use ringlane_reactor::{Disk, Instant, OpenOptions, RESERVE_FILE, Space};
+use ringlane_reactor::{Disk, OpenOptions, RESERVE_FILE, Space};
 
 use super::LogManager;
 use crate::journal::Journal;
@@ -18,10 +17,6 @@ const ALLOWANCE_ONE_IN: u64 = 256;
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The file is created when this many reserves are free, so that it does not fill the disk itself.
 const RESERVES_FREE_MIN: u64 = 4;
-
-/// What a shard may append before it checks the free space again, and until when.
-#[derive(Default)]
-pub(crate) struct Allowance(Cell<(u64, Instant)>);
 
 /// Returns the reserve of a file system, if `configured` bytes are wanted.
 pub fn reserve_bytes(configured: u64, space: Space) -> u64 {

@@ -8,15 +8,10 @@ use std::sync::Arc;
 
 use ringlane_reactor::{Device, Disk, FileId, Notify, Reactor};
 
-use super::departed::Departed;
 use super::faults::Faults;
-use super::file_clock::FileClock;
-use super::opening::DeferredJournal;
-use super::removals::Removals;
-use super::reserve::Allowance;
-use crate::checkpoint::rounds::Rounds;
+use super::state::{Allowance, DeferredJournal, Departed, FileClock, Removals};
 use crate::checkpoint::shard_file::ShardCheckpoint;
-use crate::checkpoint::unwritable::Unwritable;
+use crate::checkpoint::shard_state::{Rounds, Unwritable};
 use crate::config::LogManagerConfig;
 use crate::journal::Journal;
 use crate::log::LogShared;

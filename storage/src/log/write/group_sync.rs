@@ -8,8 +8,9 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_reactor::{FlightRecord, Instant, Lane, Queue, Reactor};
+use ringlane_reactor::{FlightRecord, Lane, Queue, Reactor};
 
+use super::shard_state::{GroupSync, Groups};
 use super::stats::TRACE;
 use super::sync::{Written, finish_sync, flush_device, write_for_sync};
 use crate::log::Log;
@@ -19,20 +20,6 @@ use crate::log::Log;
 /// next sync is slow again.
 const SHARED_TIMEOUT: Duration = Duration::from_millis(250);
 const SHARED_PAUSES: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(30)];
-
-/// One for each shard and log directory; cheap to clone.
-#[derive(Clone)]
-pub(super) struct GroupSync(Rc<Groups>);
-
-struct Groups {
-    reactor: Reactor,
-    concurrent_max: usize,
-    /// Logs that no earlier group covers.
-    filling: RefCell<Vec<Log>>,
-    is_running: Cell<bool>,
-    /// The end of the pause, if the last sync of the file system was slow.
-    syncs_files_until: Cell<Option<Instant>>,
-}
 
 impl GroupSync {
     /// Returns the grouped syncs of `reactor`'s shard, with at most `concurrent_max` files at a

@@ -1,17 +1,16 @@
 //! Decides when the direct writer writes batches that the journal holds. Nobody waits for those, so
 //! they collect until a write is large, they are old, or their memory is needed.
 
-use std::cell::{Cell, RefCell};
-use std::collections::VecDeque;
-use std::rc::{Rc, Weak};
+use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_batch::PartitionIndex;
-use ringlane_reactor::{DirectFile, Instant, Semaphore};
+use ringlane_reactor::DirectFile;
 
 use super::direct::{Cause, start_write};
+use super::shard_state::QueueWriter;
+use crate::log::Log;
 use crate::log::state::LogState;
-use crate::log::{Log, LogShared};
 use crate::manager::LogManager;
 
 /// How long batches stay queued, about.
@@ -22,20 +21,6 @@ const STEP_BYTES_MIN: u64 = 8 << 10;
 /// How many writes may be ahead of a commit, and how many when memory is short.
 const WRITES_MAX: usize = 2;
 const URGENT_WRITES_MAX: usize = 16;
-
-/// The logs of a shard and directory with queued batches.
-#[derive(Default)]
-pub(super) struct QueueWriter {
-    /// Each log once, and since when it is here.
-    logs: RefCell<VecDeque<(Instant, Weak<LogShared>)>>,
-    /// Logs that have queued enough for a large write.
-    large: RefCell<VecDeque<Weak<LogShared>>>,
-    is_ticking: Cell<bool>,
-    /// The direct writes in flight, and the memory of their batches.
-    writing: Cell<(usize, u64)>,
-    /// Appends wait here, in order, for memory.
-    pub(super) waiting: Semaphore,
-}
 
 impl QueueWriter {
     pub(super) fn is_writing(&self) -> bool {

@@ -5,15 +5,15 @@
 //! KiB in 100 partitions, and 4.9 of 11 in 2,000. After a crash, as after a power cut, the journal
 //! restores buffered batches.
 
-use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
-use ringlane_reactor::{Instant, Lane, Notified, Notify, Queue};
+use ringlane_reactor::{Instant, Lane, Notified, Queue};
 
 use super::direct::start_background_write;
 use super::memory::MemoryShare;
+use super::shard_state::WriteBuffers;
 use crate::checkpoint::log_part::{BegunCheckpoint, begin_checkpoint};
 use crate::config::WriteBufferConfig;
 use crate::journal::Journal;
@@ -42,30 +42,6 @@ const PART_OF_FREE_SPACE: u64 = 256;
 /// The part of the free space that a log reserves at most. Thousands of logs must not take most of
 /// it.
 const STEPS_IN_FREE_SPACE: u64 = 32_768;
-
-/// The logs with a filled buffer, and how many bytes that is.
-#[derive(Default)]
-pub(super) struct WriteBuffers {
-    config: WriteBufferConfig,
-    bytes: Cell<u64>,
-    /// What of that kernel workers are writing.
-    writeback_bytes: Cell<u64>,
-    /// How many of their writes have failed.
-    failures: Cell<u64>,
-    /// Rings when they have written something.
-    writeback_ended: Notify,
-    /// The logs with a filled buffer, the oldest buffer first, each once.
-    logs: RefCell<VecDeque<Weak<LogShared>>>,
-    /// How much may still be buffered before the next look at the free space.
-    allowance: Cell<u64>,
-    /// What may be reserved in one step for one log, as of then.
-    step_max: Cell<u64>,
-    /// Memory of flushed buffers, the warmest last, and how many bytes it has.
-    spare: RefCell<Vec<SpareMemory>>,
-    spare_bytes: Cell<u64>,
-    /// A task waits for an idle journal.
-    waits: Cell<bool>,
-}
 
 /// The work of a task since other tasks last ran.
 #[derive(Default)]

@@ -5,6 +5,7 @@ use std::rc::Rc;
 
 use ringlane_reactor::{DirectBuffer, Notify};
 
+use super::shard_state::WriteOnce;
 use super::stats::WriteOnceStats;
 use crate::config::WriteOnceConfig;
 use crate::log::batch_cache::CacheBudget;
@@ -16,29 +17,6 @@ const UNCHECKPOINTED_JOURNALS_MAX: u64 = 4;
 
 /// The cache stays larger for this many renewals of the memory after a miss, which is ten minutes.
 const MISS_RENEWALS: u32 = 120;
-
-/// One for each shard and log directory.
-pub(super) struct WriteOnce {
-    pub(super) config: WriteOnceConfig,
-    /// Bytes of the batches that wait for a direct write.
-    pub(super) queued_bytes: Rc<Cell<u64>>,
-    /// The bound on cached batches that the page cache does not have.
-    pub(super) tail: CacheBudget,
-    /// The checkpoint on disk has the version that keeps older releases from reading the journal.
-    is_announced: Cell<bool>,
-    stats: Cell<WriteOnceStats>,
-    /// `stats.bytes` at the start of the last round, and of the last one that succeeded.
-    round_began_at: Cell<u64>,
-    checkpointed_at: Cell<u64>,
-    /// `stats.direct_bytes` at the last check for idleness.
-    seen_direct_bytes: Cell<u64>,
-    /// For how many more renewals the cache follows the rate, and up to which size.
-    growth: Cell<(u32, u64)>,
-    spare: RefCell<Vec<DirectBuffer>>,
-    /// Bytes of the aligned buffers that writes are using.
-    lent_bytes: Cell<u64>,
-    buffer_returned: Notify,
-}
 
 impl WriteOnce {
     /// Returns the bytes of the batches that wait for a direct write, or are being written.

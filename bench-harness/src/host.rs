@@ -1,13 +1,12 @@
-//! The host that was measured on: what a reader of a figure has to know. From /proc and /sys, whose texts are parsed here;
-//! what a host does not tell stays empty.
+//! The host that was measured on: what a reader of a figure has to know. What the host does not
+//! report stays empty.
 
 use std::path::Path;
 
+use procfs::{CpuInfo, Current, LoadAverage, Meminfo};
 use ringlane_reactor::{allowed_cpus, hostname, read_to_string};
 use ringlane_tuning::{Machine, Report, Root};
 use serde::{Deserialize, Serialize};
-
-use crate::proc::field;
 
 /// See the file's head.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -41,7 +40,8 @@ pub struct Tuning {
     /// Settings that were looked at.
     pub checked: usize,
     /// Those that are not as they should be.
-    pub to_mend: Vec<Finding>,
+    #[serde(rename = "to_mend")]
+    pub to_change: Vec<Finding>,
 }
 
 /// A setting that is not as it should be.
@@ -73,14 +73,14 @@ impl Tuning {
                 is: row.is.clone(),
                 wanted: if row.wanted.is_empty() { knob.wanted } else { &row.wanted }.to_owned(),
             };
-        let to_mend = report.to_mend().map(|(knob, row)| finding((knob, row))).collect();
-        Self { checked: report.knobs.len(), to_mend }
+        let to_change = report.to_change().map(|(knob, row)| finding((knob, row))).collect();
+        Self { checked: report.knobs.len(), to_change }
     }
 
     /// In a line.
     pub fn sentence(&self) -> String {
         let mut names: Vec<&str> =
-            self.to_mend.iter().map(|found| found.setting.as_str()).collect();
+            self.to_change.iter().map(|found| found.setting.as_str()).collect();
         names.dedup();
         match names.len() {
             0 => format!("all {} settings of the host are as recommended", self.checked),
@@ -98,19 +98,20 @@ impl HostFacts {
     pub fn read(data: &Path) -> Self {
         let text = |path: &str| read_to_string(path.as_ref()).unwrap_or_default();
         let line = |path: &str| text(path).trim().to_owned();
-        let meminfo = text("/proc/meminfo");
-        let load = text("/proc/loadavg");
+        let cpus = CpuInfo::current().ok();
+        let model = cpus.as_ref().and_then(|it| it.model_name(0).or(it.get_field(0, "CPU part")));
         Self {
             name: hostname().unwrap_or_default(),
             kernel: line("/proc/sys/kernel/osrelease"),
-            cpu_model: cpu_model(&text("/proc/cpuinfo")),
+            cpu_model: model.unwrap_or("unknown").to_owned(),
             cpus: allowed_cpus().len(),
-            memory_mib: field(&meminfo, "MemTotal").unwrap_or(0) / 1024,
+            memory_mib: Meminfo::current().map_or(0, |it| it.mem_total >> 20),
             cpu_governor: line("/sys/devices/system/cpu/cpu0/cpufreq/scaling_governor"),
             clock_source: line("/sys/devices/system/clocksource/clocksource0/current_clocksource"),
             huge_pages: chosen(&text("/sys/kernel/mm/transparent_hugepage/enabled")),
             tuning: Tuning::read(Path::new("/"), data),
-            load_average: load.split(' ').next().and_then(|load| load.parse().ok()).unwrap_or(0.0),
+            load_average: LoadAverage::current()
+                .map_or(0.0, |it| (f64::from(it.one) * 100.0).round() / 100.0),
         }
     }
 
@@ -132,13 +133,6 @@ impl HostFacts {
     }
 }
 
-/// The first model in /proc/cpuinfo.
-fn cpu_model(cpuinfo: &str) -> String {
-    let mut lines = cpuinfo.lines().filter_map(|line| line.split_once(':'));
-    let model = lines.find(|(name, _)| matches!(name.trim(), "model name" | "CPU part"));
-    model.map_or_else(|| "unknown".to_owned(), |(_, model)| model.trim().to_owned())
-}
-
 /// The value in brackets, as in `always [madvise] never`.
 fn chosen(text: &str) -> String {
     let inside = text.split_once('[').and_then(|(_, rest)| rest.split_once(']'));
@@ -151,9 +145,6 @@ mod tests {
 
     #[test]
     fn what_the_kernel_writes_is_understood() {
-        let cpuinfo = "processor\t: 0\nmodel name\t: A CPU: fast @ 3 GHz\nprocessor\t: 1\n";
-        assert_eq!(cpu_model(cpuinfo), "A CPU: fast @ 3 GHz");
-        assert_eq!(cpu_model(""), "unknown");
         assert_eq!(chosen("always [madvise] never\n"), "madvise");
         assert_eq!(chosen(""), "");
     }
@@ -172,12 +163,12 @@ mod tests {
         };
         let (bad, good) = (read("60\n"), read("1\n"));
         let found = |tuning: &Tuning| {
-            tuning.to_mend.iter().find(|found| found.setting == "swappiness").cloned()
+            tuning.to_change.iter().find(|found| found.setting == "swappiness").cloned()
         };
         let finding = found(&bad).expect("too much");
         assert_eq!((finding.is.as_str(), finding.wanted.as_str()), ("60", "1"));
         assert!(bad.sentence().contains("swappiness"), "{}", bad.sentence());
-        assert_eq!((found(&good), good.checked), (None, ringlane_tuning::KNOBS.len()));
+        assert_eq!((found(&good), good.checked), (None, ringlane_tuning::HOST_SETTINGS.len()));
         std::fs::remove_dir_all(&root).expect("ours");
     }
 

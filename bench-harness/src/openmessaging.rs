@@ -5,8 +5,6 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use saphyr_parser::{Event, Parser};
-
 use crate::extras::Extras;
 use crate::settings::Settings;
 use crate::units::{Rate, Size, Span};
@@ -123,32 +121,21 @@ impl ScenarioFile {
 }
 
 /// The keys that have not been read yet.
-struct Fields(BTreeMap<String, String>);
+struct Fields(BTreeMap<String, Option<String>>);
 
 impl Fields {
     /// A workload is one mapping of scalars.
     fn parse(text: &str) -> Result<Self, String> {
-        let (mut fields, mut key) = (BTreeMap::new(), None);
-        for event in Parser::new_from_str(text) {
-            match (event.map_err(|error| error.to_string())?.0, key.take()) {
-                (Event::Scalar(name, ..), None) => key = Some(name.into_owned()),
-                (Event::Scalar(value, ..), Some(name)) => {
-                    fields.insert(name, value.into_owned());
-                }
-                (Event::DocumentEnd, _) => break,
-                (_, Some(name)) => {
-                    return Err(format!(
-                        "{name} must be a single value: if the file is a template, expand it first"
-                    ));
-                }
-                (_, None) => {}
-            }
-        }
-        Ok(Self(fields))
+        let options = serde_saphyr::options! { with_snippet: false };
+        serde_saphyr::from_str_with_options(text, options).map(Self).map_err(|error| {
+            format!(
+                "{error}. Each key takes a single value: if the file is a template, expand it first"
+            )
+        })
     }
 
     fn text(&mut self, key: &str) -> Option<String> {
-        self.0.remove(key).filter(|value| !matches!(value.as_str(), "" | "~" | "null"))
+        self.0.remove(key).flatten().filter(|value| !value.is_empty())
     }
 
     fn parsed<T: std::str::FromStr>(&mut self, key: &str, kind: &str) -> Result<Option<T>, String> {

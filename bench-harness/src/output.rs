@@ -103,13 +103,13 @@ pub fn files(result: &RunResult, measured: &Measured) -> Vec<Named> {
 
 /// One figure a line: what, how much, in which unit.
 fn result_csv(result: &RunResult) -> String {
-    let mut lines = vec!["figure,value,unit".to_owned()];
+    let mut lines = vec![["figure", "value", "unit"].map(str::to_owned)];
     let mut line = |figure: &str, value: String, unit: &str| {
-        lines.push(format!("{figure},{value},{unit}"));
+        lines.push([figure.to_owned(), value, unit.to_owned()]);
     };
-    line("target", quoted(&result.target), "");
+    line("target", result.target.clone(), "");
     line("valid", result.valid.to_string(), "");
-    line("invalid", quoted(&result.judgement.reasons().join("; ")), "");
+    line("invalid", result.judgement.reasons().join("; "), "");
     line("durability", result.durability.clone(), "");
     line("loop", result.kind.clone(), "");
     let records = &result.records;
@@ -156,16 +156,14 @@ fn result_csv(result: &RunResult) -> String {
     let packing = result.packing;
     line("request rate", optional(packing.map(|it| it.per_s)), "requests/s");
     line("batch", optional(packing.map(|it| it.records_per_batch)), "records");
-    line(
-        "conditions",
-        quoted(&result.conditions.clone().map(|it| it.sentence()).unwrap_or_default()),
-        "",
-    );
-    lines.join("\n") + "\n"
+    line("conditions", result.conditions.clone().map(|it| it.sentence()).unwrap_or_default(), "");
+    csv_text(lines)
 }
 
-fn quoted(text: &str) -> String {
-    format!("\"{}\"", text.replace('"', "\"\""))
+fn csv_text(rows: impl IntoIterator<Item: IntoIterator<Item = String>>) -> String {
+    let mut writer = csv::Writer::from_writer(Vec::new());
+    rows.into_iter().for_each(|row| writer.write_record(row).expect("rows of one length"));
+    String::from_utf8(writer.into_inner().expect("a vector takes all")).expect("fields are text")
 }
 
 fn optional(value: Option<f64>) -> String {
@@ -173,25 +171,19 @@ fn optional(value: Option<f64>) -> String {
 }
 
 fn intervals_csv(seconds: &[Second]) -> String {
-    let mut csv = "second,sent,acknowledged,consumed".to_owned();
+    let mut head = ["second", "sent", "acknowledged", "consumed"].map(str::to_owned).to_vec();
     for kind in ["produce", "end_to_end", "fetch"] {
-        for (name, _) in Percentiles::default().named() {
-            csv.push_str(&format!(",{kind}_{name}_us"));
-        }
+        head.extend(Percentiles::default().named().map(|(name, _)| format!("{kind}_{name}_us")));
     }
-    csv.push_str(",server_cpu_cores,server_rss_mib,machine_pause_max_us\n");
-    for second in seconds {
-        let Second { sent, acknowledged, consumed, .. } = second;
-        csv.push_str(&format!("{:.3},{sent},{acknowledged},{consumed}", second.second));
-        let kinds =
-            [&second.produce_latency_us, &second.end_to_end_latency_us, &second.fetch_latency_us];
-        for percentiles in kinds {
-            for (_, us) in percentiles.named() {
-                csv.push_str(&format!(",{us:.1}"));
-            }
+    head.extend(["server_cpu_cores", "server_rss_mib", "machine_pause_max_us"].map(str::to_owned));
+    let row = |it: &Second| {
+        let mut row = vec![format!("{:.3}", it.second)];
+        row.extend([it.sent, it.acknowledged, it.consumed].map(|count| count.to_string()));
+        for kind in [&it.produce_latency_us, &it.end_to_end_latency_us, &it.fetch_latency_us] {
+            row.extend(kind.named().map(|(_, us)| format!("{us:.1}")));
         }
-        let (cores, rss) = (optional(second.server_cpu_cores), optional(second.server_rss_mib));
-        csv.push_str(&format!(",{cores},{rss},{}\n", optional(second.machine_pause_max_us)));
-    }
-    csv
+        row.extend([it.server_cpu_cores, it.server_rss_mib, it.machine_pause_max_us].map(optional));
+        row
+    };
+    csv_text([head].into_iter().chain(seconds.iter().map(row)))
 }

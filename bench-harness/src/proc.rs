@@ -1,12 +1,35 @@
-//! What /proc tells of a process and its host (proc(5)). Pure: texts in, numbers out.
+//! The CPU times and the open files of processes on this host, as /proc has them.
 
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::time::Duration;
 
+use procfs::process::{FDTarget, Process, Stat};
+use procfs::{CurrentSI, KernelStats};
+use ringlane_tuning::CpuSet;
 use serde::{Deserialize, Serialize};
 
-/// The length of a clock tick in /proc: USER_HZ is 100 on every architecture that Linux runs brokers on.
-const TICK: Duration = Duration::from_millis(10);
+const ONLINE_CPUS: &str = "/sys/devices/system/cpu/online";
+
+/// Returns `None` if the process is gone, or hidden from this user.
+pub(crate) fn process(pid: u32) -> Option<Process> {
+    Process::new(pid.try_into().ok()?).ok()
+}
+
+/// Returns what the descriptors of a process refer to.
+pub(crate) fn descriptors(pid: u32) -> impl Iterator<Item = FDTarget> {
+    process(pid).and_then(|it| it.fd().ok()).into_iter().flatten().flatten().map(|it| it.target)
+}
+
+/// Returns the files that a process has open.
+pub(crate) fn open_files(pid: u32) -> impl Iterator<Item = PathBuf> {
+    descriptors(pid).filter_map(|it| if let FDTarget::Path(path) = it { Some(path) } else { None })
+}
+
+/// Converts the clock ticks in which /proc counts CPU time.
+pub(crate) fn ticks(count: u64) -> Duration {
+    Duration::from_millis(count * 1000 / procfs::ticks_per_second())
+}
 
 /// Time on a CPU.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -18,35 +41,14 @@ pub struct CpuTime {
 }
 
 impl CpuTime {
+    pub(crate) fn of(stat: &Stat) -> Self {
+        Self { user: ticks(stat.utime), system: ticks(stat.stime) }
+    }
+
     /// Both.
     pub fn total(self) -> Duration {
         self.user + self.system
     }
-}
-
-/// The CPU time in /proc/PID/stat, all threads included, or in that of a thread.
-pub fn cpu_time(stat: &str) -> Option<CpuTime> {
-    // The second field is the name in parentheses, which may hold anything.
-    let (_, fields) = stat.rsplit_once(')')?;
-    let mut fields = fields.split_ascii_whitespace().skip(11);
-    let mut ticks = || fields.next()?.parse().ok().map(|ticks: u32| TICK * ticks);
-    Some(CpuTime { user: ticks()?, system: ticks()? })
-}
-
-/// The CPU time in /proc/PID/stat with that of the children that the process has waited for.
-/// `None` for a kernel thread.
-pub(crate) fn cpu_time_with_children(stat: &str) -> Option<Duration> {
-    const PF_KTHREAD: u64 = 0x0020_0000;
-    let fields = Vec::from_iter(stat.rsplit_once(')')?.1.split_ascii_whitespace());
-    let number = |at: usize| fields.get(at)?.parse::<u64>().ok();
-    let ticks = (11..15).map(number).sum::<Option<u64>>()?;
-    (number(6)? & PF_KTHREAD == 0).then(|| Duration::from_millis(TICK.as_millis() as u64 * ticks))
-}
-
-/// The number behind `name:` in /proc/PID/status, /proc/PID/io or /proc/meminfo: in KiB where the file says `kB`.
-pub fn field(text: &str, name: &str) -> Option<u64> {
-    let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
-    line.split_ascii_whitespace().next()?.parse().ok()
 }
 
 /// The host's CPU time in /proc/stat, in ticks over all CPUs.
@@ -61,28 +63,29 @@ pub struct HostCpu {
 }
 
 impl HostCpu {
-    /// The sum line of /proc/stat.
-    pub fn parse(stat: &str) -> Option<Self> {
-        Self::parse_line(stat.lines().find_map(|line| line.strip_prefix("cpu "))?)
+    /// Reads the sum over all CPUs.
+    pub(crate) fn read() -> Option<Self> {
+        Self::sum([&KernelStats::current().ok()?.total])
     }
 
-    /// The sum over the lines of `cpus`.
-    pub(crate) fn parse_some(stat: &str, cpus: &BTreeSet<usize>) -> Option<Self> {
-        let lines = stat.lines().filter_map(|line| line.strip_prefix("cpu")?.split_once(' '));
-        let wanted = lines.filter(|(cpu, _)| cpu.parse().is_ok_and(|cpu| cpus.contains(&cpu)));
-        wanted.filter_map(|(_, line)| Self::parse_line(line)).reduce(|sum, cpu| Self {
-            total: sum.total + cpu.total,
-            idle: sum.idle + cpu.idle,
-            steal: sum.steal + cpu.steal,
-        })
+    /// Reads the sum over `cpus`. /proc/stat lists only the CPUs that are online.
+    pub(crate) fn read_some(cpus: &BTreeSet<usize>) -> Option<Self> {
+        let online = ringlane_reactor::read_to_string(ONLINE_CPUS.as_ref()).ok()?;
+        let (online, stats) = (CpuSet::parse_list(&online)?, KernelStats::current().ok()?);
+        let numbered = online.iter().zip(&stats.cpu_time);
+        Self::sum(numbered.filter(|(cpu, _)| cpus.contains(cpu)).map(|(_, time)| time))
     }
 
-    fn parse_line(line: &str) -> Option<Self> {
-        let ticks: Vec<u64> =
-            line.split_ascii_whitespace().map_while(|ticks| ticks.parse().ok()).collect();
-        // user nice system idle iowait irq softirq steal; guest time is counted in user.
-        let (counted, steal) = (ticks.get(..8)?, *ticks.get(7)?);
-        Some(Self { total: counted.iter().sum(), idle: counted[3] + counted[4], steal })
+    fn sum<'a>(times: impl IntoIterator<Item = &'a procfs::CpuTime>) -> Option<Self> {
+        let mut sum = Self::default();
+        for it in times {
+            let (idle, steal) = (it.idle + it.iowait?, it.steal?);
+            // Guest time is counted in user time.
+            sum.total += it.user + it.nice + it.system + it.irq? + it.softirq? + idle + steal;
+            sum.idle += idle;
+            sum.steal += steal;
+        }
+        (sum.total > 0).then_some(sum)
     }
 
     /// The share of the time since `earlier` that was stolen.
@@ -92,49 +95,9 @@ impl HostCpu {
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn cpu_time_is_found_behind_any_name() {
-        let stat = "42 (a) b (c) S 1 42 42 0 -1 4194560 100 0 0 0 250 50 0 0 20 0 3 0 1000 1 2";
-        let time = cpu_time(stat).expect("a stat line");
-        assert_eq!((time.user, time.system), (TICK * 250, TICK * 50));
-        assert_eq!(time.total(), Duration::from_secs(3));
-        assert_eq!(cpu_time("42 (x) S 1"), None);
-    }
-
-    #[test]
-    fn children_count_and_kernel_threads_do_not() {
-        let stat = |flags: u32| format!("42 (a b) S 1 42 42 0 -1 {flags} 9 9 9 9 1 2 3 4 20 0 3");
-        assert_eq!(cpu_time_with_children(&stat(4_194_560)), Some(TICK * 10));
-        assert_eq!(cpu_time_with_children(&stat(2_129_984)), None);
-    }
-
-    #[test]
-    fn only_the_named_cpus_are_summed() {
-        let stat = "cpu  9 9 9 9 9 9 9 9\ncpu1 1 0 0 0 0 0 0 2\ncpu2 5 5 5 5 5 5 5 5\n\
-                    cpu10 0 0 0 3 0 0 0 4\n";
-        let sum = HostCpu::parse_some(stat, &BTreeSet::from([1, 10]));
-        assert_eq!(sum, Some(HostCpu { total: 10, idle: 3, steal: 6 }));
-    }
-
-    #[test]
-    fn fields_are_found_by_their_whole_name() {
-        let status = "VmRSSx:\t1 kB\nVmRSS:\t  8844 kB\nnonvoluntary_ctxt_switches:\t3\nvoluntary_ctxt_switches:\t7\n";
-        assert_eq!(field(status, "VmRSS"), Some(8844));
-        assert_eq!(field(status, "voluntary_ctxt_switches"), Some(7));
-        assert_eq!(field(status, "VmSwap"), None);
-    }
-
-    #[test]
-    fn stolen_time_is_a_share_of_all() {
-        let at = |text: &str| HostCpu::parse(text).expect("a stat file");
-        let before = at("cpu  100 0 100 700 100 0 0 0 0 0\ncpu0 1 1 1 1 1 1 1 1 1 1\n");
-        let after = at("cpu  200 0 200 1000 100 0 0 100 50 0\n");
-        assert_eq!((after.total - before.total, after.idle - before.idle), (600, 300));
-        assert!((after.steal_since(before) - 1.0 / 6.0).abs() < 1e-9);
-        assert_eq!(HostCpu::parse("cpu 1 2\n"), None);
-    }
+#[test]
+fn only_the_named_cpus_are_summed() {
+    let one = HostCpu::read_some(&BTreeSet::from([ringlane_reactor::allowed_cpus()[0]]));
+    assert!(one.expect("an allowed CPU").total <= HostCpu::read().expect("/proc/stat").total);
+    assert_eq!(HostCpu::read_some(&BTreeSet::from([usize::MAX])), None);
 }

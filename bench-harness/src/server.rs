@@ -1,13 +1,12 @@
 //! What a run costs the process that serves it, sampled from /proc beside the load, by this process
 //! or an agent.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
-use ringlane_reactor::{Instant, Reactor, read_to_string};
+use ringlane_reactor::{Instant, Reactor};
 use serde::{Deserialize, Serialize};
 
-use crate::proc::{CpuTime, cpu_time, field};
+use crate::proc::{CpuTime, process};
 
 /// A server's use of its host at one moment.
 #[derive(Clone, Copy, PartialEq, Debug, Serialize, Deserialize)]
@@ -30,42 +29,29 @@ pub struct Sample {
 impl Sample {
     /// Of the process `pid`, now. None when it is gone, or not ours to look at.
     pub fn take(reactor: &Reactor, pid: u32) -> Option<Self> {
-        let cpu = cpu_time(&read(pid, "stat")?)?;
-        let rss_kib = field(&read(pid, "status")?, "VmRSS")?;
-        let io = read(pid, "io").unwrap_or_default();
+        let process = process(pid)?;
+        let io = process.io().ok();
         Some(Self {
             at: reactor.now(),
-            cpu,
-            rss_kib,
-            disk_write_bytes: field(&io, "write_bytes"),
-            disk_read_bytes: field(&io, "read_bytes"),
+            cpu: CpuTime::of(&process.stat().ok()?),
+            rss_kib: process.status().ok()?.vmrss?,
+            disk_write_bytes: io.map(|io| io.write_bytes),
+            disk_read_bytes: io.map(|io| io.read_bytes),
             voluntary_switches: None,
         })
     }
 
     /// [`Self::take`] with the switches, which means a look at every thread.
-    pub(crate) async fn take_whole(reactor: &Reactor, pid: u32) -> Option<Self> {
-        let sample = Self::take(reactor, pid)?;
-        let threads = reactor.disk().list(&PathBuf::from(format!("/proc/{pid}/task"))).await;
-        let threads = threads.unwrap_or_default();
-        let switches = threads.iter().filter_map(|thread| {
-            let status = read(pid, &format!("task/{}/status", thread.name))?;
-            field(&status, "voluntary_ctxt_switches")
-        });
-        let switches: Vec<u64> = switches.collect();
-        let voluntary_switches = (!switches.is_empty()).then(|| switches.iter().sum());
-        Some(Self { voluntary_switches, ..sample })
+    fn take_whole(reactor: &Reactor, pid: u32) -> Option<Self> {
+        let threads = process(pid)?.tasks().ok()?.flatten();
+        let switches = threads.filter_map(|it| it.status().ok()?.voluntary_ctxt_switches);
+        Some(Self { voluntary_switches: Some(switches.sum()), ..Self::take(reactor, pid)? })
     }
 
     /// The sum over several processes. `None` if one of them cannot be sampled.
-    pub(crate) async fn take_sum(reactor: &Reactor, pids: &[u32], whole: bool) -> Option<Self> {
-        let mut samples = Vec::new();
-        for &pid in pids {
-            let sample =
-                if whole { Self::take_whole(reactor, pid).await } else { Self::take(reactor, pid) };
-            samples.push(sample?);
-        }
-        Self::sum(&samples)
+    pub(crate) fn take_sum(reactor: &Reactor, pids: &[u32], whole: bool) -> Option<Self> {
+        let take = if whole { Self::take_whole } else { Self::take };
+        Self::sum(&pids.iter().map(|&pid| take(reactor, pid)).collect::<Option<Vec<_>>>()?)
     }
 
     /// The sum, at the time of the first. `None` without samples.
@@ -82,10 +68,6 @@ impl Sample {
             voluntary_switches: samples.iter().map(|sample| sample.voluntary_switches).sum(),
         })
     }
-}
-
-fn read(pid: u32, file: &str) -> Option<String> {
-    read_to_string(&PathBuf::from(format!("/proc/{pid}/{file}"))).ok()
 }
 
 /// What the measured time cost the server. Null where it is not on this host or the kernel does not tell.

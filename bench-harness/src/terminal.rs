@@ -1,9 +1,15 @@
 //! What is shown in the terminal: progress while a run is under way, then a table and a histogram.
 
 use std::cell::Cell;
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, IsTerminal};
+use std::ops::RangeBounds;
+use std::sync::LazyLock;
 use std::sync::mpsc::Sender;
 use std::time::Duration;
+
+use comfy_table::presets::NOTHING;
+use comfy_table::{CellAlignment, Row, Table};
+use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::generator::{Counts, Interval};
 use crate::percentiles::Percentiles;
@@ -38,22 +44,25 @@ pub(crate) struct Bar {
     pub(crate) left: Duration,
 }
 
-impl Bar {
-    const CELLS: usize = 20;
-    /// A line that wraps cannot be overwritten.
-    const COLUMNS: usize = 79;
+/// The last line of standard error, which only a terminal shows.
+static STATUS: LazyLock<ProgressBar> = LazyLock::new(ProgressBar::no_length);
 
+fn show_status(template: &str, text: String, done: Duration, whole: Duration) {
+    let style = ProgressStyle::with_template(template).expect("a valid template");
+    STATUS.set_style(style.progress_chars("#."));
+    STATUS.reset();
+    STATUS.set_length(whole.as_secs());
+    STATUS.set_position(done.as_secs());
+    STATUS.set_message(text);
+    STATUS.force_draw();
+}
+
+impl Bar {
     /// Draws the bar as it is `later`.
     pub(crate) fn draw(self, later: Duration, activity: &str) {
-        eprint!("\r\x1b[K{}", self.line(later, activity));
-        let _ = io::stderr().flush();
-    }
-
-    fn line(self, later: Duration, activity: &str) -> String {
         let (elapsed, left) = (self.elapsed + later, self.left.saturating_sub(later));
-        let filled = (Self::CELLS as f64 * elapsed.div_duration_f64(elapsed + left)) as usize;
-        let cells = "#".repeat(filled) + &".".repeat(Self::CELLS - filled);
-        format!("[{cells}] {}  {activity}", Self::words(left)).chars().take(Self::COLUMNS).collect()
+        let text = format!("{}  {activity}", Self::words(left));
+        show_status("[{bar:20}] {wide_msg}", text, elapsed, elapsed + left);
     }
 
     pub(crate) fn words(left: Duration) -> String {
@@ -61,7 +70,7 @@ impl Bar {
     }
 
     pub(crate) fn clear() {
-        eprint!("\r\x1b[K");
+        STATUS.finish_and_clear();
     }
 }
 
@@ -140,23 +149,36 @@ impl Live {
             return bar.draw(elapsed, &self.name);
         }
         let rate = acknowledged.saturating_sub(before) as f64 * 1e3 / (now_ms - shown_ms) as f64;
-        let (at, whole) = (elapsed.as_secs(), whole.as_secs());
-        let head = format!("{} {at:>3}/{whole} s  {} rec/s", self.name, thousands(rate));
-        let tail = tail();
+        let (at, end, rate) = (elapsed.as_secs(), whole.as_secs(), thousands(rate));
+        let line = format!("{} {at:>3}/{end} s  {rate} rec/s  {}", self.name, tail());
         match self.mode {
-            Mode::Terminal => eprint!("\r\x1b[K{head}  {tail}"),
-            _ => eprintln!("{head}  {tail}"),
+            Mode::Terminal => show_status("{wide_msg}", line, elapsed, whole),
+            _ => eprintln!("{line}"),
         }
-        let _ = io::stderr().flush();
     }
 
     /// The run is over: the line is cleared.
     pub fn end(&self) {
         if self.mode == Mode::Terminal {
-            eprint!("\r\x1b[K");
-            let _ = io::stderr().flush();
+            STATUS.finish_and_clear();
         }
     }
+}
+
+/// Lays out `rows` in columns. Those in `figures` are aligned to the right.
+pub(crate) fn columns(
+    rows: impl IntoIterator<Item: Into<Row>>,
+    figures: impl RangeBounds<usize>,
+) -> String {
+    let mut table = Table::new();
+    table.load_style(NOTHING).add_rows(rows);
+    for column in table.column_iter_mut() {
+        if figures.contains(&column.index) {
+            column.set_cell_alignment(CellAlignment::Right);
+        }
+        column.set_padding((0, 2));
+    }
+    table.trim_fmt() + "\n"
 }
 
 fn latencies_line(interval: &Interval) -> String {
@@ -205,14 +227,6 @@ pub fn thousands(number: f64) -> String {
         text.push(digit);
     }
     if number < 0.0 { format!("-{text}") } else { text }
-}
-
-#[test]
-fn a_bar_fills_with_the_time_and_fits_one_line() {
-    let bar = Bar { elapsed: Duration::from_secs(100), left: Duration::from_secs(700) };
-    let line = bar.line(Duration::from_secs(100), &"x".repeat(100));
-    assert!(line.starts_with("[#####...............] 10 min left  x"), "{line}");
-    assert_eq!(line.len(), 79);
 }
 
 #[test]

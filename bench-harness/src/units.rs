@@ -5,6 +5,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
+use ringlane_properties::Unit;
 use serde::{Deserialize, Serialize};
 
 /// A number or text in a scenario file: `rate = 1000` and `rate = "1000"` are the same.
@@ -53,27 +54,13 @@ pub(crate) use as_text;
 #[serde(try_from = "Scalar", into = "String")]
 pub struct Size(pub u64);
 
-const SIZES: &[(&str, u64)] = &[
-    ("GiB", 1 << 30),
-    ("MiB", 1 << 20),
-    ("KiB", 1 << 10),
-    ("GB", 1_000_000_000),
-    ("MB", 1_000_000),
-    ("kB", 1_000),
-    ("B", 1),
-    ("", 1),
-];
-
 impl FromStr for Size {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (number, unit) = split(text);
-        let unit = SIZES.iter().find(|(name, _)| name.eq_ignore_ascii_case(unit));
-        let unit = unit.map(|(_, bytes)| *bytes);
-        let bytes = number.zip(unit).map(|(number, unit)| (number * unit as f64).round());
-        let bytes = bytes.filter(|bytes| (0.0..1e18).contains(bytes));
+        let bytes = text.parse().ok().or_else(|| Unit::BYTES.convert(text).ok());
         bytes
+            .filter(|bytes| (0..10_i64.pow(18)).contains(bytes))
             .map(|bytes| Self(bytes as u64))
             .ok_or_else(|| format!("{text:?} is not a size: write 100B, 1KiB or 4MiB"))
     }
@@ -81,9 +68,8 @@ impl FromStr for Size {
 
 impl fmt::Display for Size {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let whole = |(_, bytes): &&(&str, u64)| self.0 >= *bytes && self.0.is_multiple_of(*bytes);
-        let binary = SIZES.iter().filter(|(name, _)| name.ends_with("iB"));
-        match binary.clone().find(whole) {
+        let whole = |(_, bytes): &(&str, u64)| self.0 >= *bytes && self.0.is_multiple_of(*bytes);
+        match [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)].into_iter().find(whole) {
             Some((name, bytes)) => write!(f, "{}{name}", self.0 / bytes),
             None => write!(f, "{}B", self.0),
         }
@@ -99,21 +85,9 @@ impl FromStr for Span {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (number, unit) = split(text);
-        let seconds = match unit.to_ascii_lowercase().as_str() {
-            // The micro sign, and the Greek letter that looks like it.
-            "us" | "\u{b5}s" | "\u{3bc}s" => Some(1e-6),
-            "ms" => Some(1e-3),
-            "s" => Some(1.0),
-            "min" | "m" => Some(60.0),
-            "h" => Some(3600.0),
-            "" if number == Some(0.0) => Some(1.0),
-            _ => None,
-        };
-        let seconds = number.zip(seconds).map(|(number, unit)| number * unit);
-        let seconds = seconds.filter(|seconds| (0.0..1e7).contains(seconds));
-        seconds
-            .map(|seconds| Self(Duration::from_secs_f64(seconds)))
+        let us = if text == "0" { Some(0) } else { Unit::US.convert(text).ok() };
+        us.filter(|us| *us < 10_i64.pow(13))
+            .map(|us| Self(Duration::from_micros(us as u64)))
             .ok_or_else(|| format!("{text:?} is not a duration: write 500us, 5ms, 15s or 2min"))
     }
 }

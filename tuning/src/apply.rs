@@ -44,7 +44,7 @@ pub struct Applied {
 pub fn plan(root: &Root, report: &Report) -> Vec<Planned> {
     let mut seen = BTreeSet::new();
     let mut planned = Vec::new();
-    for (knob, row) in report.to_mend() {
+    for (knob, row) in report.to_change() {
         let Remedy::Apply(changes) = &row.remedy else { continue };
         for change in changes {
             let (was, blocked) = match root.bytes(&change.path) {

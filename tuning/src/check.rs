@@ -1,8 +1,8 @@
 //! What is well with a machine and what is not: every knob read, as a table for people and as JSON for programs.
 
 use std::fmt;
-use std::fmt::Write;
 
+use comfy_table::presets::NOTHING;
 use serde_json::{Value, json};
 
 use crate::knob::{HostSetting, Remedy, Row, Verdict};
@@ -39,7 +39,7 @@ pub fn check(machine: &Machine, wanted: impl Fn(&HostSetting) -> bool) -> Report
         assert!(!rows.is_empty(), "{} says something of every machine", knob.name);
         Checked { knob, rows }
     };
-    Report { knobs: crate::KNOBS.iter().filter(|knob| wanted(knob)).map(read).collect() }
+    Report { knobs: crate::HOST_SETTINGS.iter().filter(|knob| wanted(knob)).map(read).collect() }
 }
 
 impl Report {
@@ -60,13 +60,13 @@ impl Report {
     }
 
     /// Those that are to be mended.
-    pub fn to_mend(&self) -> impl Iterator<Item = (&'static HostSetting, &Row)> {
-        self.rows().filter(|(_, row)| row.verdict == Verdict::Mend)
+    pub fn to_change(&self) -> impl Iterator<Item = (&'static HostSetting, &Row)> {
+        self.rows().filter(|(_, row)| row.verdict == Verdict::Change)
     }
 
     /// Those that only a person can mend, with what to do.
     pub fn left_to_people(&self) -> impl Iterator<Item = (&'static HostSetting, &Row, &str)> {
-        self.to_mend().filter_map(|(knob, row)| match &row.remedy {
+        self.to_change().filter_map(|(knob, row)| match &row.remedy {
             Remedy::Person(sentence) => Some((knob, row, sentence.as_str())),
             _ => None,
         })
@@ -74,7 +74,7 @@ impl Report {
 
     /// Whether nothing is to be mended.
     pub fn is_well(&self) -> bool {
-        self.to_mend().next().is_none()
+        self.to_change().next().is_none()
     }
 
     /// The report for programs.
@@ -87,9 +87,9 @@ impl Report {
                 "readings": checked.rows.iter().map(row_json).collect::<Vec<_>>(),
             })
         });
-        let (to_mend, people) = (self.to_mend().count(), self.left_to_people().count());
+        let (to_change, people) = (self.to_change().count(), self.left_to_people().count());
         json!({
-            "well": self.is_well(), "to_mend": to_mend, "left_to_people": people,
+            "well": self.is_well(), "to_mend": to_change, "left_to_people": people,
             "knobs": knobs.collect::<Vec<_>>(),
         })
     }
@@ -97,7 +97,7 @@ impl Report {
 
 fn row_json(row: &Row) -> Value {
     let mut value = json!({ "of": row.of, "is": row.is, "verdict": row.verdict.word() });
-    if row.verdict == Verdict::Mend {
+    if row.verdict == Verdict::Change {
         value["wanted"] = row.wanted.clone().into();
     }
     match &row.remedy {
@@ -124,16 +124,16 @@ impl fmt::Display for Report {
                 writeln!(f, "\nadvice for {} ({}): {sentence}", knob.name, row.of)?;
             }
         }
-        let (to_mend, people) = (self.to_mend().count(), self.left_to_people().count());
-        if to_mend == 0 {
+        let (to_change, people) = (self.to_change().count(), self.left_to_people().count());
+        if to_change == 0 {
             return writeln!(f, "\nnothing to change");
         }
-        writeln!(f, "\nto change: {to_mend}")?;
-        for checked in self.knobs.iter().filter(|checked| checked.verdict() == Verdict::Mend) {
+        writeln!(f, "\nto change: {to_change}")?;
+        for checked in self.knobs.iter().filter(|checked| checked.verdict() == Verdict::Change) {
             writeln!(f, "  {}: {}", checked.knob.name, checked.knob.why)?;
         }
-        if to_mend > people {
-            let count = to_mend - people;
+        if to_change > people {
+            let count = to_change - people;
             writeln!(f, "\n`ringlane tune apply --dry-run` shows how it changes {count} of them")?;
         }
         if people > 0 {
@@ -148,27 +148,17 @@ impl fmt::Display for Report {
 
 impl Report {
     fn table(&self) -> String {
-        let mut lines = vec![["KNOB", "OF", "IS", "SHOULD BE", ""].map(str::to_owned)];
+        let mut table = comfy_table::Table::new();
+        table.load_style(NOTHING).add_row(["KNOB", "OF", "IS", "SHOULD BE", ""]);
         for (knob, row) in self.rows() {
             let verdict = match row.verdict {
                 Verdict::Well => "ok",
-                Verdict::Mend => "change",
+                Verdict::Change => "change",
                 other => other.word(),
             };
-            let cells = [knob.name, &row.of, &row.is, &row.wanted, verdict];
-            lines.push(cells.map(str::to_owned));
+            table.add_row([knob.name, &row.of, &row.is, &row.wanted, verdict]);
         }
-        let width = |column: usize| lines.iter().map(|line| line[column].chars().count()).max();
-        let widths: Vec<usize> = (0..lines[0].len()).filter_map(width).collect();
-        let mut text = String::new();
-        for line in &lines {
-            let mut row = String::new();
-            for (cell, width) in line.iter().zip(&widths) {
-                let _ = write!(row, "{cell:width$}  ");
-            }
-            text.push_str(row.trim_end());
-            text.push('\n');
-        }
-        text
+        table.column_iter_mut().for_each(|column| _ = column.set_padding((0, 2)));
+        table.trim_fmt() + "\n"
     }
 }

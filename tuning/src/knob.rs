@@ -32,7 +32,7 @@ pub enum Verdict {
     /// It cannot be read, or not be understood.
     Unknown,
     /// To be changed.
-    Mend,
+    Change,
 }
 
 impl Verdict {
@@ -42,7 +42,7 @@ impl Verdict {
             Self::Well => "well",
             Self::NotHere => "not here",
             Self::Unknown => "unknown",
-            Self::Mend => "mend",
+            Self::Change => "mend",
         }
     }
 }
@@ -101,14 +101,14 @@ impl Row {
     }
 
     /// To be mended by writing files.
-    pub(crate) fn mend(
+    pub(crate) fn to_change(
         of: impl Into<String>,
         is: impl Into<String>,
         wanted: impl Into<String>,
         changes: Vec<Change>,
     ) -> Self {
         let remedy = Remedy::Apply(changes);
-        Self { wanted: wanted.into(), remedy, ..Self::new(of, is, Verdict::Mend) }
+        Self { wanted: wanted.into(), remedy, ..Self::new(of, is, Verdict::Change) }
     }
 
     /// Good enough, but a person could improve it.
@@ -124,7 +124,7 @@ impl Row {
         sentence: impl Into<String>,
     ) -> Self {
         let remedy = Remedy::Person(sentence.into());
-        Self { wanted: wanted.into(), remedy, ..Self::new(of, is, Verdict::Mend) }
+        Self { wanted: wanted.into(), remedy, ..Self::new(of, is, Verdict::Change) }
     }
 }
 

@@ -36,7 +36,7 @@ pub use host::{
     Topology,
 };
 pub use knob::{HostSetting, Remedy, Row, Verdict};
-pub use knobs::KNOBS;
+pub use knobs::HOST_SETTINGS;
 pub use machine::Machine;
 pub use mounts::missing_mount;
 pub use revert::{Reverted, revert};

@@ -48,7 +48,7 @@ impl Limit {
             let content = format!("[Service]\n{}={}\n", self.directive, self.unit_value);
             let file = format!("60-tune-{}.conf", self.directive.to_ascii_lowercase());
             let change = Change::file(systemd::drop_in(&file), content);
-            return Row::mend(of, shown(value), wanted, vec![change]);
+            return Row::to_change(of, shown(value), wanted, vec![change]);
         }
         Row::person(of, shown(value), wanted, self.remedy)
     }

@@ -40,7 +40,7 @@ pub(crate) fn bounded(
         Ok(value) => {
             let change = Change::write(path(name), wanted.to_string());
             let wanted = format!("{wanted} {bound}");
-            Row::mend(name, value.to_string(), wanted.trim_end(), vec![change])
+            Row::to_change(name, value.to_string(), wanted.trim_end(), vec![change])
         }
     }
 }

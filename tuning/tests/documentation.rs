@@ -3,7 +3,7 @@
 use std::fmt::Write;
 use std::fs;
 
-use ringlane_tuning::KNOBS;
+use ringlane_tuning::HOST_SETTINGS;
 
 const DOCUMENT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/tune.md");
 const BEGIN: &str = "<!-- knobs: begin -->\n";
@@ -11,7 +11,7 @@ const END: &str = "<!-- knobs: end -->";
 
 fn table() -> String {
     let mut rows = String::from("| knob | recommended | why |\n|---|---|---|\n");
-    for knob in KNOBS {
+    for knob in HOST_SETTINGS {
         let _ =
             writeln!(rows, "| `{}`: {} | {} | {} |", knob.name, knob.title, knob.wanted, knob.why);
     }
@@ -36,8 +36,12 @@ fn the_table_says_what_the_knobs_say() {
 
 #[test]
 fn every_knob_has_a_name_of_its_own_a_reason_and_a_source() {
-    for (at, knob) in KNOBS.iter().enumerate() {
-        assert!(!KNOBS[..at].iter().any(|other| other.name == knob.name), "{} twice", knob.name);
+    for (at, knob) in HOST_SETTINGS.iter().enumerate() {
+        assert!(
+            !HOST_SETTINGS[..at].iter().any(|other| other.name == knob.name),
+            "{} twice",
+            knob.name
+        );
         let texts = [knob.title, knob.wanted, knob.why, knob.source];
         assert!(texts.iter().all(|text| text.len() > 3 && !text.contains('|')), "{}", knob.name);
         let file = format!("{}/src/knobs/{}.rs", env!("CARGO_MANIFEST_DIR"), knob.name);

@@ -80,7 +80,7 @@ impl WatchedBroker {
 
     /// The figures of a broker that has ended stand still, and a new process adds to them.
     pub(super) async fn sample(&self, reactor: &Reactor, whole: bool) -> Result<Sample, String> {
-        let take = async || Sample::take_sum(reactor, &Vec::from_iter(self.pid.get()), whole).await;
+        let take = async || Sample::take_sum(reactor, &Vec::from_iter(self.pid.get()), whole);
         let mut running = take().await;
         if running.is_none() {
             let last = self.latest.take().map(|last| Sample { rss_kib: 0, ..last });

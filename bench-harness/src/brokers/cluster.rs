@@ -1,7 +1,6 @@
 //! Starts several nodes of Ringlane or Kafka on this host, each a broker and a controller.
 
 use std::any::Any;
-use std::fs;
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::path::{Path, PathBuf};
@@ -10,6 +9,7 @@ use std::time::{Duration, Instant};
 use ringlane_reactor::termination_requested;
 
 use super::{Broker, end_of, free_ports};
+use crate::proc::process;
 
 /// Several JVMs on one core start slowly.
 const START_MAX: Duration = Duration::from_secs(180);
@@ -116,7 +116,7 @@ impl<'a> Layout<'a> {
 
 /// A zombie has no executable.
 fn is_running(pid: u32) -> bool {
-    fs::read_link(format!("/proc/{pid}/exe")).is_ok()
+    process(pid).is_some_and(|it| it.exe().is_ok())
 }
 
 fn listed_brokers(port: u16) -> io::Result<u32> {

@@ -6,17 +6,19 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use procfs::MountEntry;
+
+use crate::proc::{open_files, process};
+
 /// The directories in which the process has the file `.lock` open, as both brokers do.
 pub(crate) fn log_directories(pid: u32) -> Vec<PathBuf> {
-    let open = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten();
-    let files = open.filter_map(|entry| fs::read_link(entry.ok()?.path()).ok());
-    let locks = files.filter(|file| file.file_name().is_some_and(|name| name == ".lock"));
+    let locks = open_files(pid).filter(|file| file.ends_with(".lock"));
     locks.filter_map(|lock| lock.parent().map(Path::to_owned)).collect()
 }
 
 /// Whether one of its log directories is on a file system without a drive.
 pub(crate) fn has_data_in_memory(pid: u32) -> bool {
-    let mounts = fs::read_to_string(format!("/proc/{pid}/mounts")).unwrap_or_default();
+    let mounts = mounts_of(pid);
     let mut directories = log_directories(pid).into_iter();
     directories.any(|path| matches!(mount_of(&mounts, &path), Some((_, "tmpfs" | "ramfs"))))
 }
@@ -28,7 +30,7 @@ pub(crate) fn device_of(path: &Path) -> Option<u64> {
 
 /// The file system of an absolute path in words, such as `ext4 on /dev/vda`.
 pub(crate) fn file_system(path: &Path) -> Option<String> {
-    let mounts = fs::read_to_string("/proc/self/mounts").ok()?;
+    let mounts = mounts_of(std::process::id());
     let (device, kind) = mount_of(&mounts, &path.canonicalize().ok()?)?;
     Some(format!("{kind} on {device}"))
 }
@@ -36,7 +38,7 @@ pub(crate) fn file_system(path: &Path) -> Option<String> {
 /// The file systems of the process's log directories in words, each with its drive's model if the
 /// kernel knows that.
 pub(crate) fn drive_of(pid: u32) -> Option<String> {
-    let mounts = fs::read_to_string(format!("/proc/{pid}/mounts")).ok()?;
+    let mounts = mounts_of(pid);
     let directories = log_directories(pid);
     let found = BTreeSet::from_iter(directories.iter().filter_map(|path| mount_of(&mounts, path)));
     let named = |(device, kind): (&str, &str)| {
@@ -49,20 +51,22 @@ pub(crate) fn drive_of(pid: u32) -> Option<String> {
     Some(Vec::from_iter(found.into_iter().map(named)).join(" and ")).filter(|it| !it.is_empty())
 }
 
-/// The device and type of the file system that holds `path`, by proc_pid_mounts(5).
-fn mount_of<'a>(mounts: &'a str, path: &Path) -> Option<(&'a str, &'a str)> {
-    let holding = mounts.lines().filter_map(|line| {
-        let mut fields = line.split(' ');
-        let (device, point, kind) = (fields.next()?, fields.next()?, fields.next()?);
-        path.starts_with(point.replace("\\040", " ")).then_some((point.len(), device, kind))
-    });
+fn mounts_of(pid: u32) -> Vec<MountEntry> {
+    process(pid).and_then(|it| it.read("mounts").ok()).unwrap_or_default()
+}
+
+/// The device and type of the file system that holds `path`.
+fn mount_of<'a>(mounts: &'a [MountEntry], path: &Path) -> Option<(&'a str, &'a str)> {
+    // `procfs` leaves the escape of a space.
+    let holding = mounts.iter().filter(|it| path.starts_with(it.fs_file.replace("\\040", " ")));
     // Of several mounts on one point, the last hides the others.
-    holding.max_by_key(|(depth, ..)| *depth).map(|(_, device, kind)| (device, kind))
+    holding.max_by_key(|it| it.fs_file.len()).map(|it| (&*it.fs_spec, &*it.fs_vfstype))
 }
 
 #[test]
 fn the_deepest_and_latest_mount_holds_a_path() {
-    let mounts = "/dev/a / ext4 rw\n/dev/b /m\\040n xfs rw\ntmpfs /m\\040n tmpfs rw\n";
+    let text = "/dev/a / ext4 rw 0 0\n/dev/b /m\\040n xfs rw 0 0\ntmpfs /m\\040n tmpfs rw 0 0\n";
+    let mounts: &Vec<MountEntry> = &procfs::FromRead::from_read(text.as_bytes()).expect("mounts");
     assert_eq!(mount_of(mounts, Path::new("/m n/data")), Some(("tmpfs", "tmpfs")));
     assert_eq!(mount_of(mounts, Path::new("/m no")), Some(("/dev/a", "ext4")));
 }

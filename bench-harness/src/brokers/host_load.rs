@@ -7,12 +7,14 @@ use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use procfs::net::DeviceStatus;
 use serde::{Deserialize, Serialize};
 
+use super::affinity::cpus_of;
 use super::data::log_directories;
 use super::jvm::{JvmCounters, JvmLoad, Jvms};
 use super::other_processes::other_cpu_time;
-use crate::proc::HostCpu;
+use crate::proc::{HostCpu, process};
 
 /// What a host has done since it started.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -79,19 +81,20 @@ impl HostCounters {
 
     /// Those that are cheap enough to poll, where the directories of the brokers' data are known.
     pub(super) fn read(pids: &[u32], directories: &[PathBuf]) -> Self {
-        let of = |pid: &u32, file| fs::read_to_string(format!("/proc/{pid}/{file}")).ok();
-        let statuses = pids.iter().filter_map(|pid| of(pid, "status"));
-        let cpus: BTreeSet<usize> = statuses.flat_map(|status| allowed_cpus(&status)).collect();
+        let cpus = BTreeSet::from_iter(pids.iter().filter_map(|&pid| cpus_of(pid)).flatten());
         let devices: BTreeSet<u64> =
             directories.iter().filter_map(|path| Some(fs::metadata(path).ok()?.dev())).collect();
         let drives = devices.into_iter().map(drive_counters).collect::<Option<_>>();
         let speed = |name: &str| {
             fs::read_to_string(format!("/sys/class/net/{name}/speed")).ok()?.trim().parse().ok()
         };
-        let table = pids.first().and_then(|pid| of(pid, "net/dev")).unwrap_or_default();
-        let interfaces = parse_interfaces(&table, speed);
-        let stat = fs::read_to_string("/proc/stat").unwrap_or_default();
-        let (drives, cpu_ticks) = (drives.unwrap_or_default(), HostCpu::parse_some(&stat, &cpus));
+        let interface = |(name, it): (String, DeviceStatus)| {
+            let (bytes, megabits_per_s) = ([it.recv_bytes, it.sent_bytes], speed(&name));
+            (name, InterfaceCounters { bytes, megabits_per_s })
+        };
+        let table = pids.first().and_then(|&pid| process(pid)?.dev_status().ok());
+        let interfaces = table.into_iter().flatten().map(interface).collect();
+        let (drives, cpu_ticks) = (drives.unwrap_or_default(), HostCpu::read_some(&cpus));
         Self { cpus: cpus.len(), drives, interfaces, cpu_ticks, other_cpu_time: None, jvm: None }
     }
 }
@@ -147,51 +150,29 @@ impl HostLoad {
     }
 }
 
-/// The bits of `Cpus_allowed` in proc_pid_status(5).
-fn allowed_cpus(status: &str) -> Vec<usize> {
-    let mask = status.lines().find_map(|line| line.strip_prefix("Cpus_allowed:"));
-    let digits = mask.unwrap_or_default().chars().rev().filter_map(|digit| digit.to_digit(16));
-    let bits = digits.flat_map(|digit| (0..4).map(move |bit| digit >> bit & 1 == 1));
-    bits.enumerate().filter_map(|(cpu, is_set)| is_set.then_some(cpu)).collect()
-}
-
 /// The counters of the device with this `st_dev`.
 fn drive_counters(device: u64) -> Option<DriveCounters> {
     // As major(3) and minor(3).
     let (major, minor) = ((device >> 8) & 0xfff, (device & 0xff) | ((device >> 12) & 0xfff00));
-    parse_drive(&fs::read_to_string(format!("/sys/dev/block/{major}:{minor}/stat")).ok()?)
-}
-
-/// The fields are those of Linux's Documentation/block/stat.rst.
-fn parse_drive(stat: &str) -> Option<DriveCounters> {
-    let field = |at: usize| stat.split_ascii_whitespace().nth(at)?.parse::<u64>().ok();
-    Some(DriveCounters { written_bytes: field(6)? * 512, busy_ms: field(9)? })
-}
-
-/// `table` is /proc/PID/net/dev, as in proc_pid_net(5).
-fn parse_interfaces(
-    table: &str,
-    speed: impl Fn(&str) -> Option<u64>,
-) -> BTreeMap<String, InterfaceCounters> {
-    let interface = |line: &str| {
-        let (name, fields) = line.trim_start().split_once(':')?;
-        let field = |at: usize| fields.split_ascii_whitespace().nth(at)?.parse().ok();
-        let (bytes, megabits_per_s) = ([field(0)?, field(8)?], speed(name));
-        Some((name.to_owned(), InterfaceCounters { bytes, megabits_per_s }))
-    };
-    table.lines().filter_map(interface).collect()
+    let mut drives = procfs::diskstats().ok()?.into_iter();
+    let drive = drives.find(|it| (it.major as u64, it.minor as u64) == (major, minor))?;
+    Some(DriveCounters {
+        written_bytes: drive.sectors_written * 512,
+        busy_ms: drive.time_in_progress,
+    })
 }
 
 #[test]
 fn the_busiest_interface_and_drive_count() {
     let counters = |sectors: u64, busy_ms: u64, sent: u64| {
-        let table = format!("Inter-| x\n lo: 5 0 0 0 0 0 0 0 5\neth0: 9 0 0 0 0 0 0 0 {sent} 0\n");
+        let interface = |name: &str, bytes, megabits_per_s| {
+            (name.to_owned(), InterfaceCounters { bytes, megabits_per_s })
+        };
         HostCounters {
-            cpus: allowed_cpus("Cpus_allowed:\t1,00000005\nCpus_allowed_list:\t0,2,32\n").len(),
-            drives: Vec::from_iter(parse_drive(&format!(
-                " 1 2 3 4 5 6 {sectors} 8 9 {busy_ms} 11"
-            ))),
-            interfaces: parse_interfaces(&table, |name| (name == "eth0").then_some(1_000)),
+            cpus: 3,
+            drives: vec![DriveCounters { written_bytes: sectors * 512, busy_ms }],
+            interfaces: [interface("lo", [5, 5], None), interface("eth0", [9, sent], Some(1_000))]
+                .into(),
             cpu_ticks: Some(HostCpu { total: busy_ms, idle: 0, steal: sectors }),
             other_cpu_time: Some(Duration::from_millis(busy_ms)),
             jvm: None,

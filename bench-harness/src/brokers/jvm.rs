@@ -5,9 +5,11 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::time::Duration;
 
+use procfs::process::MMapPath;
 use serde::{Deserialize, Serialize};
 
 use super::affinity::is_java;
+use crate::proc::process;
 
 /// HotSpot's `PerfDataPrologue` and `PerfDataEntry`, in the host's byte order.
 const MAGIC: [u8; 4] = [0xca, 0xfe, 0xc0, 0xc0];
@@ -69,18 +71,20 @@ impl JvmLoad {
 pub(super) struct Jvms {
     /// Each with the file of its shared counters.
     processes: Vec<(u32, Option<String>)>,
-    /// By a thread's directory, its CPU time if it compiles. HotSpot ends idle compiler threads,
+    /// By a thread's id, its CPU time if it compiles. HotSpot ends idle compiler threads,
     /// and their time must stay in the sum.
-    threads: BTreeMap<std::path::PathBuf, Option<Duration>>,
+    threads: BTreeMap<i32, Option<Duration>>,
 }
 
 impl Jvms {
     pub(super) fn among(pids: &[u32]) -> Self {
         let shared_file = |pid: u32| {
-            let maps = fs::read_to_string(format!("/proc/{pid}/maps")).ok()?;
-            let line = maps.lines().find(|line| line.contains("/hsperfdata_"))?;
-            // The path is that of the process's own mount namespace.
-            Some(format!("/proc/{pid}/root{}", &line[line.find('/')?..]))
+            process(pid)?.maps().ok()?.into_iter().find_map(|map| {
+                let MMapPath::Path(path) = map.pathname else { return None };
+                // The path is that of the process's own mount namespace.
+                Some(format!("/proc/{pid}/root{}", path.display()))
+                    .filter(|it| it.contains("/hsperfdata_"))
+            })
         };
         let jvms = pids.iter().filter(|&&pid| is_java(pid));
         Self {
@@ -91,13 +95,14 @@ impl Jvms {
 
     /// `None` if there is no JVM.
     pub(super) fn read(&mut self) -> Option<JvmCounters> {
-        let directories = self.processes.iter().map(|(pid, _)| format!("/proc/{pid}/task"));
-        for thread in directories.flat_map(fs::read_dir).flatten().flatten() {
-            let read = |file| fs::read_to_string(thread.path().join(file)).unwrap_or_default();
-            let compiles = || read("comm").contains("CompilerThre").then_some(Duration::ZERO);
-            if let Some(time) = self.threads.entry(thread.path()).or_insert_with(compiles) {
-                let nanos = read("schedstat").split(' ').next().and_then(|it| it.parse().ok());
-                *time = nanos.map_or(*time, Duration::from_nanos);
+        let threads = self.processes.iter().filter_map(|(pid, _)| process(*pid)?.tasks().ok());
+        for thread in threads.flatten().flatten() {
+            let compiles =
+                || thread.stat().ok()?.comm.contains("CompilerThre").then_some(Duration::ZERO);
+            if let Some(time) = self.threads.entry(thread.tid).or_insert_with(compiles) {
+                *time = thread
+                    .schedstat()
+                    .map_or(*time, |it| Duration::from_nanos(it.sum_exec_runtime));
             }
         }
         let each = self.processes.iter().map(|(_, file)| pauses(&fs::read(file.as_ref()?).ok()?));

@@ -5,6 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use crate::proc::open_files;
+
 /// Syncs and drops the `.log` files of `topic` in the log directories of the processes `pids`.
 ///
 /// # Errors
@@ -49,10 +51,8 @@ pub(crate) fn drop_from_page_cache(pids: &[u32], topic: &str) -> Result<(), Stri
 
 /// Directories in which the process has files open, and those above them: its log directories are among them.
 pub(super) fn directories(pid: u32) -> BTreeSet<PathBuf> {
-    let open = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten();
-    let targets = open.filter_map(|entry| fs::read_link(entry.ok()?.path()).ok());
-    let files = targets.filter(|target| target.is_absolute() && target.exists());
-    files
+    open_files(pid)
+        .filter(|file| file.exists())
         .flat_map(|file| file.ancestors().skip(1).take(2).map(Path::to_owned).collect::<Vec<_>>())
         .collect()
 }

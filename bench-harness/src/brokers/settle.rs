@@ -7,6 +7,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use super::page_cache::directories;
+use crate::proc::open_files;
 
 /// With which Ringlane and Kafka begin to remove the files of a deleted topic at once; the minute that both take by themselves
 /// would end in the midst of a later turn. Not 0, of which Kafka's scheduler makes a loop.
@@ -49,10 +50,8 @@ pub(crate) fn pending_deletions(pid: u32) -> usize {
     };
     let inside = |path: &Path| fs::read_dir(path).into_iter().flatten().flatten();
     let entries = directories(pid).into_iter().flat_map(|directory| inside(&directory));
-    let open = inside(Path::new(&format!("/proc/{pid}/fd")));
-    let open = open.filter_map(|entry| fs::read_link(entry.path()).ok());
     entries.filter(|entry| is_set_aside(&entry.path())).count()
-        + open.filter(|file| file.parent().is_some_and(is_set_aside)).count()
+        + open_files(pid).filter(|file| file.parent().is_some_and(is_set_aside)).count()
 }
 
 #[cfg(test)]

@@ -120,7 +120,7 @@ fn conditions(result: &RunResult) -> BTreeMap<String, String> {
     let mut all = BTreeMap::from_iter(result.settings());
     let fields = host.as_object().into_iter().flatten().filter(|(name, _)| *name != "tuning");
     all.extend(fields.map(|(name, value)| (format!("host {name}"), value.to_string())));
-    for found in result.host.tuning.iter().flat_map(|tuning| &tuning.to_mend) {
+    for found in result.host.tuning.iter().flat_map(|tuning| &tuning.to_change) {
         all.insert(format!("host {} of {}", found.setting, found.of), found.is.clone());
     }
     all.insert("target".into(), result.target.clone());

@@ -15,7 +15,7 @@ use crate::compare::Placement;
 use crate::generator::addresses;
 use crate::paper::kafka_protocol::on_shard;
 use crate::queue::{self, Load, Row, Target};
-use crate::terminal::{micros, thousands};
+use crate::terminal::{columns, micros, thousands};
 
 /// Measure a topic as a queue, with a share group (KIP-932).
 ///
@@ -97,21 +97,19 @@ impl Queue {
 
 /// The CPU ratio is to the last row.
 fn print_table(rows: &[Row]) {
-    let width = rows.iter().map(|row| row.name.len()).max().unwrap_or(0);
-    let print = |name: &str, cells: [Option<String>; 5]| {
-        let cells = cells.map(|cell| format!("{:>15}", cell.as_deref().unwrap_or("-")));
-        println!("{name:width$}{}", cells.concat());
-    };
-    print("", ["records/s", "CPU µs/record", "CPU ratio", "p50", "p99"].map(|it| Some(it.into())));
+    let head = ["", "records/s", "CPU µs/record", "CPU ratio", "p50", "p99"];
+    let mut lines = vec![head.map(str::to_owned)];
     let base = rows.last().and_then(|row| row.cpu_us_per_record).filter(|cpu| *cpu > 0.0);
     for row in rows {
         let cells = [
+            Some(row.name.clone()),
             Some(thousands(row.records_per_second)),
             row.cpu_us_per_record.map(|cpu| format!("{cpu:.3}")),
             row.cpu_us_per_record.zip(base).map(|(cpu, base)| format!("{:.2}", cpu / base)),
             row.latency_us.map(|latency| micros(latency.p50)),
             row.latency_us.map(|latency| micros(latency.p99)),
         ];
-        print(&row.name, cells);
+        lines.push(cells.map(|cell| cell.unwrap_or_else(|| "-".to_owned())));
     }
+    print!("{}", columns(lines, 1..));
 }

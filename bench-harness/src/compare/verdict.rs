@@ -3,6 +3,9 @@
 //! A round gives one ratio, so a slow minute of the host affects both of its terms. The interval is
 //! Student's, at 95 %, over the logarithms of those ratios.
 
+use statrs::distribution::{ContinuousCDF, StudentsT};
+use statrs::statistics::Statistics;
+
 /// With fewer rounds, nothing is concluded.
 pub(super) const ROUNDS_MIN: usize = 3;
 
@@ -15,9 +18,6 @@ const WORST_CASE_MARGIN: f64 = 1.02;
 
 /// "No difference" needs an interval that rules this factor out: a fifth less throughput.
 const RESOLUTION: f64 = 1.25;
-
-/// The 97.5th percentile of Student's t, by degrees of freedom from 1.
-const STUDENT: [f64; 10] = [12.706, 4.303, 3.182, 2.776, 2.571, 2.447, 2.365, 2.306, 2.262, 2.228];
 
 /// The reason for no conclusion when only the interval is too wide.
 pub(super) const VARYING: &str = "the rounds vary too much";
@@ -38,14 +38,11 @@ pub(super) fn interval(ratio: f64, rounds: &[f64]) -> Option<[f64; 2]> {
     if logs.len() < 2 || logs.iter().any(|log| !log.is_finite()) {
         return None;
     }
-    let count = logs.len() as f64;
-    let mean = logs.iter().sum::<f64>() / count;
-    let variance = logs.iter().map(|log| (log - mean).powi(2)).sum::<f64>() / (count - 1.0);
-    // Beyond the table, this is within 1 % of the percentile.
-    let student = STUDENT.get(logs.len() - 2).copied().unwrap_or(1.96 + 2.7 / (count - 1.0));
-    let reach = student * (variance / count).sqrt();
+    let (count, mean) = (logs.len() as f64, logs.iter().mean());
+    let student = StudentsT::new(0.0, 1.0, count - 1.0).ok()?.inverse_cdf(0.975);
+    let reach = student * logs.iter().std_dev() / count.sqrt();
     // One stall can move a percentile of all records far from the rounds' mean.
-    Some([(mean - reach).exp().min(ratio), (mean + reach).exp().max(ratio)])
+    Some([f64::min((mean - reach).exp(), ratio), f64::max((mean + reach).exp(), ratio)])
 }
 
 /// The verdict on `ratio`. Any of `obstacles` prevents one, however clear the figures are.

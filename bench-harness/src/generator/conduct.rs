@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::sync::mpsc;
 use std::time::Duration;
 
-use ringlane_reactor::{Instant, Mailbox, Queue, Reactor, Sender, Task, read_to_string};
+use ringlane_reactor::{Instant, Mailbox, Queue, Reactor, Sender, Task};
 
 use super::backlog::BacklogBound;
 use super::breakdown::Breakdown;
@@ -520,13 +520,12 @@ impl Sampler {
     async fn take(&self, whole: bool) {
         let at = self.reactor.now();
         let counts = Counts::sum(&*self.board.borrow());
-        let server = Sample::take_sum(&self.reactor, &self.server_pids, whole).await;
-        let host = read_to_string("/proc/stat".as_ref()).ok();
+        let server = Sample::take_sum(&self.reactor, &self.server_pids, whole);
         let snapshot = Snapshot {
             at,
             counts,
             server,
-            host: host.and_then(|text| HostCpu::parse(&text)),
+            host: HostCpu::read(),
             clock_offset_ms: clock_offset_ms(
                 || self.reactor.now(),
                 || self.reactor.wall_clock_ms(),

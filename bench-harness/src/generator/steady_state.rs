@@ -10,11 +10,11 @@ use std::collections::VecDeque;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use ringlane_reactor::{Reactor, read_to_string, space};
+use procfs::{Current, Meminfo};
+use ringlane_reactor::{Reactor, space};
 
 use super::completion::Totals;
 use crate::brokers::log_directories;
-use crate::proc::field;
 use crate::scenario::Scenario;
 use crate::server::Sample;
 
@@ -74,10 +74,9 @@ impl Gauge {
     fn written_and_dirty(&self, reactor: &Reactor) -> Option<(u64, u64)> {
         self.pids.first()?;
         let written = self.pids.iter().map(|&pid| Sample::take(reactor, pid)?.disk_write_bytes);
-        let memory = read_to_string("/proc/meminfo".as_ref()).ok()?;
-        let dirty_kib = field(&memory, "Dirty")? + field(&memory, "Writeback")?;
+        let dirty = Meminfo::current().ok().map(|it| it.dirty + it.writeback)?;
         // In memory, the data of a broker is not counted, and the dirty pages are others'.
-        Some((written.sum::<Option<u64>>().filter(|bytes| *bytes > 0)?, dirty_kib << 10))
+        Some((written.sum::<Option<u64>>().filter(|bytes| *bytes > 0)?, dirty))
     }
 }
 

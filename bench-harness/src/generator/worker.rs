@@ -5,8 +5,10 @@ use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
+use procfs::FromRead;
+use procfs::process::Stat;
 use ringlane_client::{Consumer, Error};
-use ringlane_reactor::{Instant, Mailbox, Queue, Reactor, Sender, Task, read_to_string};
+use ringlane_reactor::{Instant, Mailbox, Queue, Reactor, Sender, Task};
 
 use super::breakdown::Breakdown;
 use super::completion::Ending;
@@ -20,7 +22,7 @@ use super::shard_job::ShardJob;
 use super::streams::Streams;
 use super::tally::{Counts, Interval, Tally};
 use crate::percentiles::interval_length;
-use crate::proc::{CpuTime, cpu_time};
+use crate::proc::CpuTime;
 
 /// How often a shard tells how far it is.
 pub(super) const PROGRESS_PERIOD: Duration = Duration::from_millis(100);
@@ -229,9 +231,9 @@ struct Reading {
 
 impl Reading {
     fn take(senders: &Senders) -> Self {
-        let stat = read_to_string("/proc/thread-self/stat".as_ref()).ok();
+        let stat = Stat::from_file("/proc/thread-self/stat").ok();
         let (cpu, sent) =
-            (stat.and_then(|it| cpu_time(&it)), Requests::of(senders.producers.values()));
+            (stat.as_ref().map(CpuTime::of), Requests::of(senders.producers.values()));
         Self { at: senders.reactor.now(), cpu, sent }
     }
 

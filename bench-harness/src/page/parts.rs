@@ -139,11 +139,11 @@ pub(super) fn host_facts(host: &HostFacts) -> Vec<(String, String)> {
 
 /// What `ringlane tune check` found, setting by setting; nothing where all is well.
 pub(super) fn findings(host: &HostFacts) -> String {
-    let Some(tuning) = host.tuning.as_ref().filter(|tuning| !tuning.to_mend.is_empty()) else {
+    let Some(tuning) = host.tuning.as_ref().filter(|tuning| !tuning.to_change.is_empty()) else {
         return String::new();
     };
     let rows: String = tuning
-        .to_mend
+        .to_change
         .iter()
         .map(|found| {
             format!(

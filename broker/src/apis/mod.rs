@@ -260,7 +260,7 @@ impl Request {
     }
 
     /// The same, for the end of a waiting future.
-    fn answer_later(&self, response: &impl Message) -> ResponseAction {
+    fn respond_later(&self, response: &impl Message) -> ResponseAction {
         self.encode(response).unwrap_or_else(|refusal| ResponseAction::Close(refusal.0))
     }
 }

@@ -61,14 +61,14 @@ pub(super) fn bytes_min(request: &Request) -> Option<usize> {
     (!request.peer.is_own_broker).then(|| zero_copy.min(config.fetch_stream_min_bytes as usize))
 }
 
-/// Like [`Request::answer_later`], for a `response` that has places for `spans`.
+/// Like [`Request::respond_later`], for a `response` that has places for `spans`.
 pub(super) fn answer(
     request: &Request,
     response: &impl Message,
     mut spans: Spans,
 ) -> ResponseAction {
     if spans.is_empty() {
-        return request.answer_later(response);
+        return request.respond_later(response);
     }
     let (version, id) = (request.version, request.correlation_id);
     let pause_ms = request.throttle_time_ms();

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-pub(crate) use ringlane_admin::topic_creation::{Wish, is_controllers_name, is_legal_name};
+pub(crate) use ringlane_admin::topic_creation::{TopicRequest, is_controllers_name, is_legal_name};
 use ringlane_admin::{deleted_topics, replication_defaults};
 use ringlane_config::{DEAD_LETTERS_TOPIC, TopicConfig, tiering};
 use ringlane_controller::{Command, NewTopic, Outcome};
@@ -21,10 +21,10 @@ use crate::shard::Shard;
 /// When the controller cannot decide.
 pub(crate) async fn create(
     shard: &Rc<Shard>,
-    wishes: Vec<Wish>,
+    topic_requests: Vec<TopicRequest>,
     mode: Mode,
 ) -> Result<Outcome, ControllerUnavailable> {
-    propose(shard, wishes, (mode, OnFailover::Fail)).await
+    propose(shard, topic_requests, (mode, OnFailover::Fail)).await
 }
 
 /// Like [`create`], for a CreateTopics request.
@@ -33,25 +33,25 @@ pub(crate) async fn create(
 /// When the controller cannot decide.
 pub(crate) async fn create_for_client(
     shard: &Rc<Shard>,
-    wishes: Vec<Wish>,
+    topic_requests: Vec<TopicRequest>,
     mode: Mode,
 ) -> Result<Outcome, ControllerUnavailable> {
-    propose(shard, wishes, (mode, OnFailover::Resend)).await
+    propose(shard, topic_requests, (mode, OnFailover::Resend)).await
 }
 
 async fn propose(
     shard: &Rc<Shard>,
-    wishes: Vec<Wish>,
+    topic_requests: Vec<TopicRequest>,
     how: (Mode, OnFailover),
 ) -> Result<Outcome, ControllerUnavailable> {
     let build = move |controller: &ringlane_controller::Controller| {
-        let topics = wishes.into_iter().map(|wish| NewTopic {
-            name: wish.name,
+        let topics = topic_requests.into_iter().map(|topic_request| NewTopic {
+            name: topic_request.name,
             id: controller.new_topic_id(),
-            partition_count: wish.partition_count,
-            replication_factor: wish.replication_factor,
-            assignments: wish.assignments,
-            configs: wish.configs,
+            partition_count: topic_request.partition_count,
+            replication_factor: topic_request.replication_factor,
+            assignments: topic_request.assignments,
+            configs: topic_request.configs,
         });
         Command::CreateTopics(topics.collect())
     };
@@ -66,11 +66,11 @@ pub(crate) async fn create_with_defaults(
     shard: &Rc<Shard>,
     names: &[String],
 ) -> Result<Outcome, ControllerUnavailable> {
-    let wishes = names.iter().map(|name| wish_with_defaults(shard, name)).collect();
-    create(shard, wishes, Mode::Carry).await
+    let topic_requests = names.iter().map(|name| request_with_defaults(shard, name)).collect();
+    create(shard, topic_requests, Mode::Carry).await
 }
 
-fn wish_with_defaults(shard: &Shard, name: &str) -> Wish {
+fn request_with_defaults(shard: &Shard, name: &str) -> TopicRequest {
     let config = &shard.config;
     // A cluster smaller than the setting still needs its internal topics: as many replicas as it
     // has brokers. Those that have not started yet count: one replica would stay the only one.
@@ -97,7 +97,7 @@ fn wish_with_defaults(shard: &Shard, name: &str) -> Wish {
         }
     };
     let name = name.to_owned();
-    Wish { name, partition_count, replication_factor, assignments: Vec::new(), configs }
+    TopicRequest { name, partition_count, replication_factor, assignments: Vec::new(), configs }
 }
 
 /// Returns the settings with which the broker creates a dead-letter topic.

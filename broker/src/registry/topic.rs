@@ -15,7 +15,7 @@ use ringlane_controller::{
 use ringlane_registry::TOPIC;
 use ringlane_registry::log::{Appended, BATCH_BYTES_MAX};
 
-use crate::cluster::topic_creation::{self, Wish};
+use crate::cluster::topic_creation::{self, TopicRequest};
 use crate::cluster::{self, Mode};
 use crate::shard::Shard;
 
@@ -139,14 +139,14 @@ pub(super) async fn create(shard: &Rc<Shard>) -> String {
     ];
     let configs = REQUIRED.into_iter().map(|(key, value)| (key, value.to_owned())).chain(sizes);
     let configs = configs.chain((replication_factor >= 3).then(|| min_in_sync(shard)));
-    let wish = Wish {
+    let topic_request = TopicRequest {
         name: TOPIC.to_owned(),
         partition_count: 1,
         replication_factor,
         assignments: Vec::new(),
         configs: configs.map(|(key, value)| (key.to_owned(), value)).collect(),
     };
-    match topic_creation::create(shard, vec![wish], Mode::Carry).await {
+    match topic_creation::create(shard, vec![topic_request], Mode::Carry).await {
         Ok(Outcome::TopicsCreated(results)) => match results.first() {
             Some(Err(error)) => format!("_schemas cannot be created: {error}"),
             _ => "_schemas was only just created".to_owned(),

@@ -17,7 +17,7 @@ use ringlane_wire::messages::produce::{
 };
 
 use crate::cluster::Mode;
-use crate::cluster::topic_creation::{self, Wish};
+use crate::cluster::topic_creation::{self, TopicRequest};
 use crate::peers;
 use crate::shard::{NODE_CLIENT_ID, Shard};
 
@@ -178,7 +178,7 @@ fn result_of(response: &ProduceResponse<'_>) -> Result<(), ProduceError> {
 }
 
 async fn create(shard: &Rc<Shard>, name: &str) {
-    let topic = Wish {
+    let topic = TopicRequest {
         name: name.to_owned(),
         partition_count: shard.config.num_partitions,
         replication_factor: proposed_factor(&shard.config, &shard.image.current()),

@@ -60,7 +60,7 @@ impl Node {
             }
         };
         let trailer = match reply {
-            Reply::Greeting(_) => describe::trailer(self),
+            Reply::Handshake(_) => describe::trailer(self),
             _ => self.0.network.trailer(),
         };
         trailer::append(reply.encode(), &trailer)
@@ -147,7 +147,7 @@ impl Node {
     }
 
     async fn greet(&self) -> Result<Reply, String> {
-        describe::greeting(self).await.map(Reply::Greeting).map_err(|error| error.to_string())
+        describe::greeting(self).await.map(Reply::Handshake).map_err(|error| error.to_string())
     }
 
     async fn append(

@@ -7,7 +7,7 @@ use ringlane_reactor::Instant;
 
 use super::node::Node;
 use super::rpc::claims::Claimant;
-use super::rpc::message::Greeting;
+use super::rpc::message::Handshake;
 use super::rpc::report::Report;
 use super::rpc::trailer::{MemberStatus, Status, Trailer};
 use crate::error::ControllerError;
@@ -39,10 +39,10 @@ pub struct MemberContact {
     pub since_caught_up: Option<Duration>,
 }
 
-pub(super) async fn greeting(node: &Node) -> Result<Greeting, ControllerError> {
+pub(super) async fn greeting(node: &Node) -> Result<Handshake, ControllerError> {
     let is_in_cluster = node.is_in_cluster().await?;
     let (id, member, active) = (node.0.id, node.0.member.clone(), node.confirmed_active());
-    Ok(Greeting { id, member, is_in_cluster, active })
+    Ok(Handshake { id, member, is_in_cluster, active })
 }
 
 pub(super) async fn report(node: &Node) -> Result<Report, ControllerError> {

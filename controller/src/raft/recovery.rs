@@ -204,7 +204,7 @@ impl FormerMember {
         let request = Envelope { to: None, question: Question::Greet }.encode();
         let response = transport.call(endpoint, Lane::Control, request, PROBE_TIMEOUT).await;
         let Ok(response) = response else { return };
-        let Ok(Reply::Greeting(greeting)) = Reply::decode(&response) else { return };
+        let Ok(Reply::Handshake(greeting)) = Reply::decode(&response) else { return };
         let report = Report::new(greeting, trailer::read(&response));
         self.is_running = report.greeting.id == self.id;
         if report.cluster_id == cluster_id {

@@ -6,7 +6,8 @@ const SECOND_US: u64 = 1_000_000;
 
 /// The microseconds in each unit of time.
 const TIMES: [(&[&str], u64); 7] = [
-    (&["us", "µs"], 1),
+    // The micro sign, and the Greek letter that looks like it.
+    (&["us", "\u{b5}s", "\u{3bc}s"], 1),
     (&["ms", "msec", "millis", "millisecond", "milliseconds"], 1000),
     (&["s", "sec", "secs", "second", "seconds"], SECOND_US),
     (&["m", "min", "mins", "minute", "minutes"], 60 * SECOND_US),

@@ -110,7 +110,7 @@ struct Parser<'a> {
 
 impl<'a> Parser<'a> {
     fn new(text: &'a str) -> Self {
-        Self { text, rest: skip_blank(text.trim_start_matches('\u{feff}')) }
+        Self { text, rest: skip_blank(text) }
     }
 
     fn module(&mut self) -> Result<Module, SyntaxError> {
@@ -217,8 +217,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_may_have_a_bom_crlf_comments_and_escapes() {
-        let text = "\u{feff}// users\r\nKafkaServer {\r\n a.B REQUIRED /* user_old=\"x\"\r\n */ \
+    fn a_file_may_have_crlf_comments_and_escapes() {
+        let text = "// users\r\nKafkaServer {\r\n a.B REQUIRED /* user_old=\"x\"\r\n */ \
             user_a-1 = \"p;//\\\"\\101\\\\\"\r\n user_b='q' debug=true// why\r\n;\r\n \
             c.D optional;\r\n};\r\ninternal.KafkaServer { };";
         let sections = parse_file(text).unwrap();

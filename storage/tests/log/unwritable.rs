@@ -145,7 +145,7 @@ fn nothing_is_lost(
     is_clean: bool,
     before: Vec<(Offset, Vec<u8>)>,
 ) {
-    simulation.mend_directories(host);
+    simulation.repair_directories(host);
     simulation.block_on(host, move |reactor| async move {
         let broker = start(&reactor, is_clean).await;
         for (log, (end, bytes)) in broker.logs.iter().zip(before) {
@@ -263,7 +263,7 @@ fn a_start_that_finds_a_sealed_log_keeps_what_the_journal_has() {
             assert_eq!(broker.logs[1].offline_reason(), None);
         });
         simulation.crash(host, CrashKind::Power);
-        simulation.mend_directories(host);
+        simulation.repair_directories(host);
         simulation.block_on(host, move |reactor| async move {
             let broker = start(&reactor, false).await;
             for (log, (end, bytes)) in broker.logs.iter().zip(before) {

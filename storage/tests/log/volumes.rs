@@ -121,7 +121,7 @@ fn a_volume_that_fails_takes_only_its_log_offline_and_loses_nothing() {
         assert!(log.offline_reason().is_some_and(|reason| reason.contains("repair its volume")));
     });
     simulation.crash(host, CrashKind::Power);
-    simulation.mend_directories(host);
+    simulation.repair_directories(host);
     simulation.block_on(host, async |reactor: Reactor| {
         assert_eq!(open(&reactor, LogConfig::default()).await.log_end().offset(), Offset(1));
     });

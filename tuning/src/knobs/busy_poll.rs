@@ -4,7 +4,7 @@ use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 use crate::sysctl;
 
-pub(super) const KNOB: HostSetting = HostSetting {
+pub(super) const SETTING: HostSetting = HostSetting {
     name: "busy_poll",
     title: "busy polling of sockets",
     wanted: "`net.core.busy_poll` and `net.core.busy_read` 0",

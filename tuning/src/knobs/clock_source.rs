@@ -4,7 +4,7 @@ use crate::change::Change;
 use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 
-pub(super) const KNOB: HostSetting = HostSetting {
+pub(super) const SETTING: HostSetting = HostSetting {
     name: "clock_source",
     title: "clock source",
     wanted: "`tsc`, or another that is read without a system call (`arch_sys_counter`, `kvm-clock`, `hyperv_clocksource_tsc_page`)",
@@ -30,7 +30,7 @@ fn read(machine: &Machine) -> Vec<Row> {
     let row = match better {
         _ if GOOD.contains(&current.as_str()) => Row::well("clocksource0", current),
         Some(better) => {
-            Row::mend("clocksource0", current, *better, vec![Change::write(file, *better)])
+            Row::to_change("clocksource0", current, *better, vec![Change::write(file, *better)])
         }
         None => Row::person(
             "clocksource0",

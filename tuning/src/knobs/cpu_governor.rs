@@ -6,7 +6,7 @@ use crate::group;
 use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 
-pub(super) const KNOB: HostSetting = HostSetting {
+pub(super) const SETTING: HostSetting = HostSetting {
     name: "cpu_governor",
     title: "CPU frequency governor",
     wanted: "`performance`",
@@ -47,7 +47,7 @@ fn read(machine: &Machine) -> Vec<Row> {
             );
         }
         let changes = cpus.iter().map(|cpu| Change::write(file(cpu, "scaling_governor"), WANTED));
-        Row::mend(of, governor, WANTED, changes.collect())
+        Row::to_change(of, governor, WANTED, changes.collect())
     };
     let unread = unread.into_iter().map(|(why, cpus)| Row::unknown(format!("CPU {cpus}"), why));
     governors.into_iter().map(row).chain(unread).collect()

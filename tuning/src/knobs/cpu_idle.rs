@@ -7,7 +7,7 @@ use crate::cpu_set::CpuSet;
 use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 
-pub(super) const KNOB: HostSetting = HostSetting {
+pub(super) const SETTING: HostSetting = HostSetting {
     name: "cpu_idle",
     title: "CPU idle states",
     wanted: "states that take more than 20 µs to leave are disabled",
@@ -73,7 +73,7 @@ fn row(folder_name: &str, name: &str, latency_us: u64, is_disabled: bool, cpus: 
         return Row::well(of, format!("disabled ({latency_us} µs)"));
     }
     let change = |&cpu| Change::write(format!("{}/disable", folder(cpu, folder_name)), "1");
-    Row::mend(
+    Row::to_change(
         of,
         format!("{latency_us} µs to leave"),
         "disabled",

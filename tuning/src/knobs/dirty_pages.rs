@@ -4,7 +4,7 @@ use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 use crate::sysctl;
 
-pub(super) const KNOB: HostSetting = HostSetting {
+pub(super) const SETTING: HostSetting = HostSetting {
     name: "dirty_pages",
     title: "dirty pages",
     wanted: "`vm.dirty_background_ratio` 5 or less, `vm.dirty_ratio` 40 or more; limits in bytes are left as they are",

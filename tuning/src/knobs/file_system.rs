@@ -4,7 +4,7 @@ use crate::fast_commit;
 use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 
-pub(super) const KNOB: HostSetting = HostSetting {
+pub(super) const SETTING: HostSetting = HostSetting {
     name: "file_system",
     title: "file system of the data",
     wanted: "ext4 without `fast_commit`, or XFS",

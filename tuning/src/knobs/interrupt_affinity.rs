@@ -7,7 +7,7 @@ use crate::host::{InterruptPlace, Nic};
 use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 
-pub(super) const KNOB: HostSetting = HostSetting {
+pub(super) const SETTING: HostSetting = HostSetting {
     name: "interrupt_affinity",
     title: "interrupts of network cards",
     wanted: "spread evenly over the SMT siblings of the shards' cores (without SMT, over those \
@@ -55,7 +55,7 @@ fn row(nic: &Nic, places: &[&InterruptPlace]) -> Row {
     };
     let moved = places.iter().filter(|place| !is_there(place));
     let cpus: crate::CpuSet = places.iter().map(|place| place.cpu).collect();
-    Row::mend(&nic.name, is, format!("each on one of CPU {cpus}"), moved.map(change).collect())
+    Row::to_change(&nic.name, is, format!("each on one of CPU {cpus}"), moved.map(change).collect())
 }
 
 fn is_there(place: &InterruptPlace) -> bool {

@@ -5,7 +5,7 @@ use crate::change::Change;
 use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 
-pub(super) const KNOB: HostSetting = HostSetting {
+pub(super) const SETTING: HostSetting = HostSetting {
     name: "io_completion",
     title: "where block requests complete",
     wanted: "`rq_affinity` 2",
@@ -23,7 +23,9 @@ fn row(machine: &Machine, device: &BlockDevice) -> Row {
     match machine.root.setting(&file).as_deref() {
         Err(unread) => Row::unread(&device.name, unread),
         Ok("2") => Row::well(&device.name, "2"),
-        Ok(is @ ("0" | "1")) => Row::mend(&device.name, is, "2", vec![Change::write(file, "2")]),
+        Ok(is @ ("0" | "1")) => {
+            Row::to_change(&device.name, is, "2", vec![Change::write(file, "2")])
+        }
         Ok(other) => Row::unknown(&device.name, format!("neither 0, 1 nor 2: {other}")),
     }
 }

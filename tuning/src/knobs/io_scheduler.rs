@@ -5,7 +5,7 @@ use crate::change::{Change, chosen};
 use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 
-pub(super) const KNOB: HostSetting = HostSetting {
+pub(super) const SETTING: HostSetting = HostSetting {
     name: "io_scheduler",
     title: "I/O scheduler",
     wanted: "`none` for NVMe, SSD and virtual disks, `mq-deadline` for spinning disks",
@@ -39,5 +39,5 @@ fn row(machine: &Machine, device: &BlockDevice) -> Row {
         );
         return Row::person(&device.name, is, wanted, remedy);
     }
-    Row::mend(&device.name, is, wanted, vec![Change::write(file, wanted)])
+    Row::to_change(&device.name, is, wanted, vec![Change::write(file, wanted)])
 }

@@ -7,7 +7,7 @@ use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 use crate::sysctl;
 
-pub(super) const KNOB: HostSetting = HostSetting {
+pub(super) const SETTING: HostSetting = HostSetting {
     name: "io_uring_disabled",
     title: "who may use io_uring",
     wanted: "`kernel.io_uring_disabled` 0",
@@ -28,7 +28,7 @@ fn read(machine: &Machine) -> Vec<Row> {
         Ok(value) => {
             let wanted = requirements::IO_URING_DISABLED_WANTED.to_string();
             let change = Change::write(sysctl::path(NAME), wanted.clone());
-            Row::mend(NAME, value.to_string(), wanted, vec![change])
+            Row::to_change(NAME, value.to_string(), wanted, vec![change])
         }
     };
     vec![row]

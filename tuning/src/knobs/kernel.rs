@@ -5,7 +5,7 @@ use ringlane_reactor::requirements;
 use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 
-pub(super) const KNOB: HostSetting = HostSetting {
+pub(super) const SETTING: HostSetting = HostSetting {
     name: "kernel",
     title: "kernel version",
     wanted: "Linux 6.1 or newer",

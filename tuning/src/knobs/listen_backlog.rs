@@ -4,7 +4,7 @@ use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 use crate::sysctl;
 
-pub(super) const KNOB: HostSetting = HostSetting {
+pub(super) const SETTING: HostSetting = HostSetting {
     name: "listen_backlog",
     title: "connections that wait to be accepted",
     wanted: "`net.core.somaxconn` 4096 or more, `net.ipv4.tcp_max_syn_backlog` 4096 or more",

@@ -6,7 +6,7 @@ use crate::knob::{HostSetting, Row};
 use crate::limits::{self, Limit};
 use crate::machine::Machine;
 
-pub(super) const KNOB: HostSetting = HostSetting {
+pub(super) const SETTING: HostSetting = HostSetting {
     name: "locked_memory",
     title: "RLIMIT_MEMLOCK",
     wanted: "512 KiB and 8 MiB per core, or unlimited (`LimitMEMLOCK=infinity`)",

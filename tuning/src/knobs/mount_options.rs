@@ -6,7 +6,7 @@ use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 use crate::mounts::Mount;
 
-pub(super) const KNOB: HostSetting = HostSetting {
+pub(super) const SETTING: HostSetting = HostSetting {
     name: "mount_options",
     title: "mount options of the data",
     wanted: "`noatime` or `relatime`; barriers on; neither `sync`, `dirsync`, `data=journal`, \

@@ -6,7 +6,7 @@ use crate::knob::{HostSetting, Row};
 use crate::limits::{self, Limit};
 use crate::machine::Machine;
 
-pub(super) const KNOB: HostSetting = HostSetting {
+pub(super) const SETTING: HostSetting = HostSetting {
     name: "open_files",
     title: "RLIMIT_NOFILE",
     wanted: "65536 or more (`LimitNOFILE=1048576`)",

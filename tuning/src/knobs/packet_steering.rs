@@ -7,7 +7,7 @@ use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 use crate::root::Unread;
 
-pub(super) const KNOB: HostSetting = HostSetting {
+pub(super) const SETTING: HostSetting = HostSetting {
     name: "packet_steering",
     title: "RPS and XPS",
     wanted: "`rps_cpus`: all CPUs of the card's node if receive queues are fewer than CPUs, else \
@@ -95,6 +95,6 @@ fn row(of: String, masks: Result<Wrong, Unread>) -> Row {
             Row::well(of, "not steered")
         }
         Ok(masks) if masks.changes.is_empty() => Row::well(of, "as recommended"),
-        Ok(masks) => Row::mend(of, shown(&masks.is), shown(&masks.wanted), masks.changes),
+        Ok(masks) => Row::to_change(of, shown(&masks.is), shown(&masks.wanted), masks.changes),
     }
 }

@@ -4,7 +4,7 @@ use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 use crate::sysctl;
 
-pub(super) const KNOB: HostSetting = HostSetting {
+pub(super) const SETTING: HostSetting = HostSetting {
     name: "pipe_pages",
     title: "memory of pipes",
     wanted: "`fs.pipe-user-pages-soft` 16384 or more, or 0 (no limit)",

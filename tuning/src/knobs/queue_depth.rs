@@ -5,7 +5,7 @@ use crate::change::Change;
 use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 
-pub(super) const KNOB: HostSetting = HostSetting {
+pub(super) const SETTING: HostSetting = HostSetting {
     name: "queue_depth",
     title: "queue depth of block devices",
     wanted: "`nr_requests` 128 or more",
@@ -42,7 +42,7 @@ fn too_few(machine: &Machine, device: &BlockDevice, is: (u64, String), file: Str
         _ => {
             let wanted = hardware.map_or(REQUESTS_MIN, |tags| tags.min(REQUESTS_MIN)).to_string();
             let change = Change::write(file, wanted.clone());
-            Row::mend(&device.name, is.1, format!("{wanted} or more"), vec![change])
+            Row::to_change(&device.name, is.1, format!("{wanted} or more"), vec![change])
         }
     }
 }

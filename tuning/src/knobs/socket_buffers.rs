@@ -6,7 +6,7 @@ use crate::machine::Machine;
 use crate::numbers;
 use crate::sysctl;
 
-pub(super) const KNOB: HostSetting = HostSetting {
+pub(super) const SETTING: HostSetting = HostSetting {
     name: "socket_buffers",
     title: "socket buffers",
     wanted: "the last figure of `net.ipv4.tcp_rmem` and `tcp_wmem` 16 MiB or more, `net.core.rmem_max` and `wmem_max` too",
@@ -47,5 +47,5 @@ fn autotuned(machine: &Machine, name: &str) -> Row {
     }
     // Tabs, as the kernel writes them.
     let change = Change::write(sysctl::path(name), format!("{least}\t{first}\t{BYTES}"));
-    Row::mend(name, is, "16 MiB or more", vec![change])
+    Row::to_change(name, is, "16 MiB or more", vec![change])
 }

@@ -4,7 +4,7 @@ use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 use crate::sysctl;
 
-pub(super) const KNOB: HostSetting = HostSetting {
+pub(super) const SETTING: HostSetting = HostSetting {
     name: "swappiness",
     title: "swapping",
     wanted: "`vm.swappiness` 10 or less (1 is written), or no swap",

@@ -6,7 +6,7 @@ use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 use crate::systemd;
 
-pub(super) const KNOB: HostSetting = HostSetting {
+pub(super) const SETTING: HostSetting = HostSetting {
     name: "systemd_unit",
     title: "systemd unit",
     wanted: "`Restart=` on-failure or always, `TimeoutStopSec=` 120 s or more, `OOMScoreAdjust=` -500 or less, no `CPUAffinity=` that leaves out SMT siblings",
@@ -70,7 +70,7 @@ impl Wanted {
         let file = format!("60-tune-{}.conf", self.key.to_ascii_lowercase());
         let content = format!("[Service]\n{}={}\n", self.key, self.value);
         let change = Change::file(systemd::drop_in(&file), content);
-        Row::mend(self.key, is, &self.value, vec![change])
+        Row::to_change(self.key, is, &self.value, vec![change])
     }
 }
 

@@ -4,7 +4,7 @@ use crate::change::{Change, chosen};
 use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 
-pub(super) const KNOB: HostSetting = HostSetting {
+pub(super) const SETTING: HostSetting = HostSetting {
     name: "transparent_huge_pages",
     title: "transparent huge pages",
     wanted: "`enabled` madvise or never; `defrag` not always",
@@ -21,7 +21,7 @@ fn read(machine: &Machine) -> Vec<Row> {
         match machine.root.setting(&file).as_deref().map(chosen) {
             Err(unread) => Row::unread(name, unread),
             Ok("always") => {
-                Row::mend(name, "always", "madvise", vec![Change::write(file, "madvise")])
+                Row::to_change(name, "always", "madvise", vec![Change::write(file, "madvise")])
             }
             Ok(is @ ("madvise" | "never" | "defer" | "defer+madvise")) => Row::well(name, is),
             Ok(other) => Row::unknown(name, other),

@@ -4,7 +4,7 @@ use crate::block_devices::{self, BlockDevice};
 use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 
-pub(super) const KNOB: HostSetting = HostSetting {
+pub(super) const SETTING: HostSetting = HostSetting {
     name: "write_cache",
     title: "write cache of block devices",
     wanted: "`queue/write_cache` as the device reports it: `write through` with power-loss protection or without a cache, and otherwise `write back`",

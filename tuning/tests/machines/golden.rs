@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use ringlane_tuning::{CpuSet, KNOBS, Verdict, check};
+use ringlane_tuning::{CpuSet, HOST_SETTINGS, Verdict, check};
 
 use crate::tree::{NAMES, Tree, file};
 
@@ -34,10 +34,10 @@ fn only_the_tuned_machine_is_well() {
     for name in NAMES {
         let report = check(&Tree::named(name).machine(), |_| true);
         assert_eq!(report.is_well(), name == "tuned", "{name}:\n{report}");
-        assert_eq!(report.knobs.len(), KNOBS.len());
+        assert_eq!(report.knobs.len(), HOST_SETTINGS.len());
         let json = report.json();
         assert_eq!(json["well"], report.is_well());
-        assert_eq!(json["to_mend"], report.to_mend().count());
+        assert_eq!(json["to_mend"], report.to_change().count());
         let knobs = json["knobs"].as_array().expect("a list");
         assert!(
             knobs.iter().all(|knob| knob["why"].is_string() && knob["readings"][0].is_object())
@@ -56,9 +56,9 @@ fn every_knob_is_known_by_some_machine_and_mended_on_some() {
             knobs.filter(move |(_, k)| k.verdict() == verdict).map(|(at, _)| at).collect::<Vec<_>>()
         };
         well = well.iter().chain(of(Verdict::Well)).collect();
-        mend = mend.iter().chain(of(Verdict::Mend)).collect();
+        mend = mend.iter().chain(of(Verdict::Change)).collect();
     }
-    let all: CpuSet = (0..KNOBS.len()).collect();
+    let all: CpuSet = (0..HOST_SETTINGS.len()).collect();
     assert_eq!((&well, &mend), (&all, &all), "knobs by their place in the list");
 }
 

@@ -34,7 +34,7 @@ fn what_apply_mends_is_well_and_what_revert_reverts_is_as_it_was() {
         assert!(applied.iter().all(|applied| applied.outcome == Outcome::Done), "{applied:?}");
         let after = check(&tree.machine(), |_| true);
         assert_eq!(
-            after.to_mend().count(),
+            after.to_change().count(),
             people,
             "{name}, only what people do is left:\n{after}"
         );

@@ -7,7 +7,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use crate::brokers::cpu_list;
-use crate::proc::{CpuTime, cpu_time, field};
+use crate::proc::{CpuTime, process};
 
 /// The use of CPUs at one moment.
 pub(in crate::paper) struct Meter {
@@ -31,7 +31,7 @@ pub(in crate::paper) struct Used {
 impl Meter {
     /// Looks at the broker with this process.
     pub(in crate::paper) fn start(broker_pid: u32) -> Self {
-        let (broker, own) = (of(&broker_pid.to_string()), of("self"));
+        let (broker, own) = (of(broker_pid), of(std::process::id()));
         Self { at: Instant::now(), broker_pid, broker, own }
     }
 
@@ -39,8 +39,8 @@ impl Meter {
     pub(in crate::paper) fn stop(self) -> Used {
         let elapsed = self.at.elapsed().as_secs_f64().max(1e-9);
         let since = |now: CpuTime, then: CpuTime| now.total().saturating_sub(then.total());
-        let broker = since(of(&self.broker_pid.to_string()), self.broker);
-        let own = since(of("self"), self.own);
+        let broker = since(of(self.broker_pid), self.broker);
+        let own = since(of(std::process::id()), self.own);
         Used {
             broker,
             broker_cores: broker.as_secs_f64() / elapsed,
@@ -49,15 +49,13 @@ impl Meter {
     }
 }
 
-fn of(process: &str) -> CpuTime {
-    let stat = fs::read_to_string(format!("/proc/{process}/stat"));
-    stat.ok().and_then(|text| cpu_time(&text)).unwrap_or_default()
+fn of(pid: u32) -> CpuTime {
+    process(pid).and_then(|it| it.stat().ok()).map(|it| CpuTime::of(&it)).unwrap_or_default()
 }
 
 /// The most memory that a process has had, in MiB.
 pub(in crate::paper) fn peak_mib(pid: u32) -> Option<f64> {
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-    Some(field(&status, "VmHWM")? as f64 / 1024.0)
+    Some(process(pid)?.status().ok()?.vmhwm? as f64 / 1024.0)
 }
 
 /// Keeps every thread of this process, and those that it starts, on `cpu`: taskset(1).
@@ -127,8 +125,8 @@ mod tests {
         let meter = Meter::start(std::process::id());
         let inner = Instant::now();
         // By CPU time, because a busy host may give this thread any share of a core.
-        let before = of("self").total();
-        while of("self").total() < before + Duration::from_millis(20) {}
+        let before = of(std::process::id()).total();
+        while of(std::process::id()).total() < before + Duration::from_millis(20) {}
         let (shortest, used, longest) = (inner.elapsed(), meter.stop(), outer.elapsed());
         assert!(used.broker >= Duration::from_millis(20), "{used:?}");
         let [least, most] = [longest, shortest].map(|time| used.broker.div_duration_f64(time));

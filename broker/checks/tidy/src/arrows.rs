@@ -73,7 +73,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "wire",
         ],
     ),
-    ("ringlane-balancer", &["controller", "client", "batch"]),
+    ("ringlane-balancer", &["controller", "client", "batch", "reactor"]),
     ("ringlane-controller", &["storage", "batch", "reactor"]),
     ("ringlane-coordinator", &["wire", "batch", "reactor"]),
     ("ringlane-isr", &["controller", "sorted", "batch", "reactor"]),

@@ -21,7 +21,7 @@ use crate::node::{Mode, Node, brokers_of};
 use crate::replication_defaults;
 use crate::request::{Handled, Request};
 use crate::topic_creation;
-use crate::topic_creation::Wish;
+use crate::topic_creation::TopicRequest;
 
 /// The first version whose clients know THROTTLING_QUOTA_EXCEEDED (KIP-599).
 const THROTTLED_FROM: i16 = 6;
@@ -36,7 +36,7 @@ pub(crate) async fn handle(request: Request<'_>) -> Handled {
     let message: CreateTopicsRequest = request.decode()?;
     let mode = if message.validate_only { Mode::Validate } else { Mode::Carry };
     let mut fates: Vec<Option<EntryResult>> = Vec::with_capacity(message.topics.len());
-    let mut wishes = Vec::new();
+    let mut topic_requests = Vec::new();
     let settings = request.node.settings(&request.node.image());
     let mut times_named = BTreeMap::new();
     for topic in &message.topics {
@@ -47,19 +47,19 @@ pub(crate) async fn handle(request: Request<'_>) -> Handled {
     let topics: Vec<_> = message.topics.iter().filter(|topic| named.insert(topic.name)).collect();
     for topic in &topics {
         let is_named_once = times_named[topic.name] == 1;
-        let wish = match wish(&request, &settings, topic, is_named_once) {
-            Ok(wish) => charge(&request, &wish).await.map(|()| wish),
+        let topic_request = match topic_request(&request, &settings, topic, is_named_once) {
+            Ok(topic_request) => charge(&request, &topic_request).await.map(|()| topic_request),
             refused => refused,
         };
-        match wish {
-            Ok(wish) => {
-                wishes.push(wish);
+        match topic_request {
+            Ok(topic_request) => {
+                topic_requests.push(topic_request);
                 fates.push(None);
             }
             Err((code, text)) => fates.push(Some(EntryResult::Refused(code, text))),
         }
     }
-    let created = create(&request, wishes, mode).await;
+    let created = create(&request, topic_requests, mode).await;
     let mut created = created.into_iter();
     for fate in &mut fates {
         if fate.is_none() {
@@ -88,29 +88,30 @@ pub(crate) async fn ensure(
         }
         _ => format!("Creating {name} failed with {code:?}: {text}"),
     };
-    let wishes = topics.iter().map(|topic| {
-        wish(request, &settings, topic, true).map_err(|error| explain(topic.name, error))
+    let topic_requests = topics.iter().map(|topic| {
+        topic_request(request, &settings, topic, true).map_err(|error| explain(topic.name, error))
     });
-    let wishes = wishes.collect::<Result<Vec<Wish>, String>>()?;
+    let topic_requests = topic_requests.collect::<Result<Vec<TopicRequest>, String>>()?;
     // Clients repeat this, so what cannot succeed must stay out of the controller's log.
-    let fates = create(request, wishes.clone(), Mode::Validate).await;
-    let mut new: (Vec<&CreatableTopic<'_>>, Vec<Wish>) = Default::default();
+    let fates = create(request, topic_requests.clone(), Mode::Validate).await;
+    let mut new: (Vec<&CreatableTopic<'_>>, Vec<TopicRequest>) = Default::default();
     let mut outcome = Ok(());
-    for ((topic, wish), fate) in topics.iter().zip(wishes).zip(fates) {
+    for ((topic, topic_request), fate) in topics.iter().zip(topic_requests).zip(fates) {
         let admitted = match fate {
             EntryResult::Refused(ErrorCode::TOPIC_ALREADY_EXISTS, _) => continue,
             EntryResult::Refused(code, text) => Err((code, text)),
             EntryResult::Created(..) => {
-                request.caller.charge_mutation(wish.partition_count as usize, 0).await
+                request.caller.charge_mutation(topic_request.partition_count as usize, 0).await
             }
         };
         match admitted {
-            Ok(()) => new.extend([(topic, wish)]),
+            Ok(()) => new.extend([(topic, topic_request)]),
             Err(error) => outcome = Err(explain(topic.name, error)),
         }
     }
-    let (topics, wishes) = new;
-    for (topic, fate) in topics.into_iter().zip(create(request, wishes, Mode::Carry).await) {
+    let (topics, topic_requests) = new;
+    for (topic, fate) in topics.into_iter().zip(create(request, topic_requests, Mode::Carry).await)
+    {
         audit(request, topic, &result(topic.name, &Some(fate)));
     }
     outcome
@@ -153,21 +154,25 @@ fn hide_configs<'a>(
 }
 
 /// A topic that exists costs nothing: some clients ask for theirs at each start.
-async fn charge(request: &Request<'_>, wish: &Wish) -> Result<(), (ErrorCode, String)> {
-    if request.node.image().topic(&wish.name).is_some() {
+async fn charge(
+    request: &Request<'_>,
+    topic_request: &TopicRequest,
+) -> Result<(), (ErrorCode, String)> {
+    if request.node.image().topic(&topic_request.name).is_some() {
         return Ok(());
     }
-    let count = usize::try_from(wish.partition_count).unwrap_or(wish.assignments.len());
+    let count =
+        usize::try_from(topic_request.partition_count).unwrap_or(topic_request.assignments.len());
     request.caller.charge_mutation(count, THROTTLED_FROM).await
 }
 
 /// The topic that is asked for, with the broker's defaults put in and its settings checked.
-fn wish(
+fn topic_request(
     request: &Request,
     settings: &BrokerConfig,
     topic: &CreatableTopic,
     is_named_once: bool,
-) -> Result<Wish, (ErrorCode, String)> {
+) -> Result<TopicRequest, (ErrorCode, String)> {
     if !is_named_once {
         return Err((ErrorCode::INVALID_REQUEST, "Duplicate topic name.".to_owned()));
     }
@@ -213,7 +218,7 @@ fn wish(
         default_factor::UNSET => 0,
         factor => factor,
     };
-    Ok(Wish {
+    Ok(TopicRequest {
         name: topic.name.to_owned(),
         partition_count,
         replication_factor,
@@ -238,17 +243,23 @@ fn assignment(
 }
 
 /// What becomes of the wishes, in their order.
-async fn create(request: &Request<'_>, wishes: Vec<Wish>, mode: Mode) -> Vec<EntryResult> {
-    if wishes.is_empty() {
+async fn create(
+    request: &Request<'_>,
+    topic_requests: Vec<TopicRequest>,
+    mode: Mode,
+) -> Vec<EntryResult> {
+    if topic_requests.is_empty() {
         return Vec::new();
     }
     let node = request.node;
     let settings = node.settings(&node.image());
-    let configs: Vec<_> = wishes
+    let configs: Vec<_> = topic_requests
         .iter()
-        .map(|wish| configs::topic_entries(&settings, node.config(), &wish.configs))
+        .map(|topic_request| {
+            configs::topic_entries(&settings, node.config(), &topic_request.configs)
+        })
         .collect();
-    let Ok(Outcome::TopicsCreated(results)) = node.create_topics(wishes, mode).await else {
+    let Ok(Outcome::TopicsCreated(results)) = node.create_topics(topic_requests, mode).await else {
         let unavailable = |_| EntryResult::Refused(ErrorCode::REQUEST_TIMED_OUT, String::new());
         return configs.into_iter().map(unavailable).collect();
     };

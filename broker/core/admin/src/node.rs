@@ -9,7 +9,7 @@ use ringlane_controller::{BrokerId, ClusterImage, Command, Outcome, RecordChange
 use ringlane_reactor::{LocalFuture, Notified, Reactor};
 
 use crate::errors::Refused;
-use crate::topic_creation::Wish;
+use crate::topic_creation::TopicRequest;
 
 /// The controller could not decide: it is stopping, or its disk failed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -74,7 +74,7 @@ pub trait Node {
     fn catch_up(&self) -> LocalFuture<'_, Result<(), ControllerUnavailable>>;
 
     /// Has the controller give ids to topics, and create them.
-    fn create_topics(&self, wishes: Vec<Wish>, mode: Mode) -> Decision<'_>;
+    fn create_topics(&self, topic_requests: Vec<TopicRequest>, mode: Mode) -> Decision<'_>;
 
     /// Makes all changes of metadata records, or none.
     fn alter_records(&self, changes: Vec<RecordChange>) -> LocalFuture<'_, Result<(), Refused>>;

@@ -8,7 +8,7 @@ use ringlane_storage::partition_directory_name;
 
 /// A topic to make, before it has an id.
 #[derive(Clone, Debug)]
-pub struct Wish {
+pub struct TopicRequest {
     /// As [`ringlane_controller::NewTopic`], whose fields these become.
     pub name: String,
     /// -1 with assignments.

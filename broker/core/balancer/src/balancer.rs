@@ -6,6 +6,7 @@ use std::time::Duration;
 use ringlane_controller::{
     BalanceAction, BalanceStep, BrokerId, BrokerMode, ClusterImage, Reassignment, is_cordoned,
 };
+use ringlane_reactor::Backoff;
 
 use crate::leaders::{self, Actions, RecentElections};
 use crate::manual::Deadlines;
@@ -26,8 +27,7 @@ const CORE_MOVES_MAX: usize = 32;
 /// How many reassignments get another target after one plan.
 const REDIRECTS_MAX: usize = 1000;
 /// The first and the longest wait before another plan. Brokers free disk space in the background.
-const REPLAN_BACKOFF: Duration = Duration::from_secs(1);
-const REPLAN_BACKOFF_MAX: Duration = Duration::from_secs(30);
+const REPLAN_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
 const TICK: Duration = Duration::from_millis(200);
 const IDLE_TICK: Duration = Duration::from_secs(1);
 
@@ -66,7 +66,8 @@ pub struct Balancer {
     wants_rebalance: bool,
     findings: Option<Findings>,
     survey_at: Duration,
-    backoff: Duration,
+    /// The plans since a move last ended.
+    replans: u32,
     /// The image version whose partitions were last scanned, and whether a leaving broker had any.
     scanned: Option<(u64, bool)>,
     elections: RecentElections,
@@ -99,7 +100,7 @@ impl Balancer {
         self.elections.defer_repeated(&mut actions, now);
         self.check_invariants(&state);
         if state.moves.len() < stored.moves.len() {
-            (self.survey_at, self.backoff) = (now + REPLAN_BACKOFF, Duration::ZERO);
+            (self.survey_at, self.replans) = (now + REPLAN_BACKOFF.delay_after(0), 0);
         }
         let findings = self.findings.take().filter(|new| *new != Findings::of(image));
         let mut records = self.marks.expire(image, now);
@@ -127,7 +128,7 @@ impl Balancer {
     pub fn replan(&mut self) {
         self.moves.queue.clear();
         (self.last_phase, self.scanned, self.findings) = (None, None, None);
-        (self.plan_count, self.survey_at, self.backoff) = (0, Duration::ZERO, Duration::ZERO);
+        (self.plan_count, self.survey_at, self.replans) = (0, Duration::ZERO, 0);
     }
 
     fn observe(
@@ -259,8 +260,8 @@ impl Balancer {
         let mut model = Model::new(image, settings, &survey, rates, &self.dead);
         model.failures.clone_from(&self.moves.failures);
         if state.rebalance.is_some() || self.must_evacuate() {
-            self.backoff = (self.backoff * 2).clamp(REPLAN_BACKOFF, REPLAN_BACKOFF_MAX);
-            self.survey_at = survey.time + self.backoff;
+            self.survey_at = survey.time + REPLAN_BACKOFF.delay_after(self.replans);
+            self.replans += 1;
             self.plan(image, &model, &state);
         }
         // A partition whose leader has changed has no rate, and would make its brokers look idle.
@@ -277,7 +278,7 @@ impl Balancer {
             return;
         }
         assert!(self.dead.iter().all(|id| self.down_since.contains_key(id)), "the dead are down");
-        assert!(self.plan_count <= PLANS_MAX && self.backoff <= REPLAN_BACKOFF_MAX);
+        assert!(self.plan_count <= PLANS_MAX);
         let started: BTreeSet<_> = state.moves.iter().map(|started| started.id()).collect();
         assert_eq!(started.len(), state.moves.len(), "a partition has one move at a time");
     }

@@ -16,7 +16,7 @@ use serde_json::Value;
 use crate::apis::{
     Handled, ProtocolError, Request, ResponseAction, Started, metadata_records, topics,
 };
-use crate::cluster::topic_creation::{self, Wish};
+use crate::cluster::topic_creation::{self, TopicRequest};
 use crate::cluster::{self, ControllerUnavailable, Mode, nodes};
 use crate::{registry, tiering};
 
@@ -135,8 +135,8 @@ impl Node for Request {
         Box::pin(async { nothing.await.map(drop) })
     }
 
-    fn create_topics(&self, wishes: Vec<Wish>, mode: Mode) -> Decision<'_> {
-        Box::pin(topic_creation::create_for_client(&self.shard, wishes, mode))
+    fn create_topics(&self, topic_requests: Vec<TopicRequest>, mode: Mode) -> Decision<'_> {
+        Box::pin(topic_creation::create_for_client(&self.shard, topic_requests, mode))
     }
 
     fn alter_records(&self, changes: Vec<RecordChange>) -> LocalFuture<'_, Result<(), Refused>> {

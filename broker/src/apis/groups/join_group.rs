@@ -29,7 +29,9 @@ pub(crate) async fn handle(request: Request) -> Handled {
             groups.join(&JoinRequest { token, ..asked }, now)
         });
         match answer.await {
-            Ok(Response::Join(_, Ok(joined))) => request.answer_later(&response(&request, &joined)),
+            Ok(Response::Join(_, Ok(joined))) => {
+                request.respond_later(&response(&request, &joined))
+            }
             Ok(Response::Join(_, Err(refused))) => {
                 refuse(&request, groups::code(refused.error), &refused.member_id)
             }
@@ -91,7 +93,7 @@ fn refuse(
     member_id: &str,
 ) -> crate::apis::ResponseAction {
     let protocol_name = protocol_name(request.version, None);
-    request.answer_later(&JoinGroupResponse {
+    request.respond_later(&JoinGroupResponse {
         error_code,
         protocol_name,
         member_id,

@@ -29,17 +29,17 @@ pub(crate) async fn handle(request: Request) -> Handled {
             groups.sync(&SyncRequest { token, ..asked }, now)
         });
         match answer.await {
-            Ok(Response::Sync(_, Ok(synced))) => request.answer_later(&SyncGroupResponse {
+            Ok(Response::Sync(_, Ok(synced))) => request.respond_later(&SyncGroupResponse {
                 protocol_type: synced.protocol_type.as_deref(),
                 protocol_name: synced.protocol_name.as_deref(),
                 assignment: &synced.assignment,
                 ..Default::default()
             }),
             Ok(Response::Sync(_, Err(error))) => {
-                request.answer_later(&refusal(groups::code(error)))
+                request.respond_later(&refusal(groups::code(error)))
             }
-            Ok(_) => request.answer_later(&refusal(ErrorCode::UNKNOWN_SERVER_ERROR)),
-            Err(error_code) => request.answer_later(&refusal(error_code)),
+            Ok(_) => request.respond_later(&refusal(ErrorCode::UNKNOWN_SERVER_ERROR)),
+            Err(error_code) => request.respond_later(&refusal(error_code)),
         }
     })))
 }

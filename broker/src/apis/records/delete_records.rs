@@ -53,7 +53,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
             );
         };
         audit(&request, &message, &slots);
-        request.answer_later(&answer(&message, &slots))
+        request.respond_later(&answer(&message, &slots))
     })))
 }
 

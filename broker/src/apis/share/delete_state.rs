@@ -25,5 +25,5 @@ fn respond(request: &Request, results: Results) -> ResponseAction {
             });
             DeleteStateResult { topic_id, partitions: partitions.collect() }
         });
-    request.answer_later(&DeleteShareGroupStateResponse { results: results.collect() })
+    request.respond_later(&DeleteShareGroupStateResponse { results: results.collect() })
 }

@@ -34,5 +34,5 @@ fn respond(request: &Request, results: Results) -> ResponseAction {
             });
             InitializeStateResult { topic_id, partitions: partitions.collect() }
         });
-    request.answer_later(&InitializeShareGroupStateResponse { results: results.collect() })
+    request.respond_later(&InitializeShareGroupStateResponse { results: results.collect() })
 }

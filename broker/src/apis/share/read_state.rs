@@ -43,5 +43,5 @@ fn respond(request: &Request, results: Results) -> ResponseAction {
         });
         ReadStateResult { topic_id, partitions: partitions.collect() }
     });
-    request.answer_later(&ReadShareGroupStateResponse { results: results.collect() })
+    request.respond_later(&ReadShareGroupStateResponse { results: results.collect() })
 }

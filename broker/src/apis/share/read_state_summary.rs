@@ -33,5 +33,5 @@ fn respond(request: &Request, results: Results) -> ResponseAction {
             });
         ReadStateSummaryResult { topic_id, partitions: partitions.collect() }
     });
-    request.answer_later(&ReadShareGroupStateSummaryResponse { results: results.collect() })
+    request.respond_later(&ReadShareGroupStateSummaryResponse { results: results.collect() })
 }

@@ -101,7 +101,7 @@ pub(super) fn acknowledged(
         port: node.endpoint.port.into(),
         rack: node.rack,
     });
-    request.answer_later(&acknowledge::ShareAcknowledgeResponse {
+    request.respond_later(&acknowledge::ShareAcknowledgeResponse {
         acquisition_lock_timeout_ms: lock_ms,
         responses: topics.map(|(topic_id, partitions)| Topic { topic_id, partitions }).collect(),
         node_endpoints: nodes.collect(),

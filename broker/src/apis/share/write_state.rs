@@ -42,5 +42,5 @@ fn respond(request: &Request, results: Results) -> ResponseAction {
             });
             WriteStateResult { topic_id, partitions: partitions.collect() }
         });
-    request.answer_later(&WriteShareGroupStateResponse { results: results.collect() })
+    request.respond_later(&WriteShareGroupStateResponse { results: results.collect() })
 }

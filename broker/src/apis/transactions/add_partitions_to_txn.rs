@@ -33,7 +33,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
             );
         };
         let response = respond(&request, &message).await;
-        request.answer_later(&response)
+        request.respond_later(&response)
     };
     if is_from_broker {
         // A broker sends the requests of many producers over one connection, which polls only its

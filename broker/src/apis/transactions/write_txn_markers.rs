@@ -50,7 +50,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
         let markers = message.markers.iter().map(|marker| result(marker, &mut codes)).collect();
         let response = WriteTxnMarkersResponse { markers };
         audit(&request, &message, &response);
-        request.answer_later(&response)
+        request.respond_later(&response)
     })))
 }
 

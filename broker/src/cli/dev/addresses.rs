@@ -5,7 +5,7 @@ use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use ringlane_command::failure::Failure;
-use ringlane_command::output::tell;
+use ringlane_command::output::eprint_line;
 use ringlane_config::http::HttpListener;
 use ringlane_reactor::{AddressReservation, reserve_address, reserve_port};
 
@@ -120,7 +120,7 @@ impl Plan {
             let Ok(address) = hold(wanted).or_else(|_| hold(0)) else { return };
             let (id, port) = (index + 1, address.port());
             if is_given && ![0, port].contains(&wanted) {
-                tell(format!(
+                eprint_line(format!(
                     "port {wanted} is not free, so ringlane.{name}.listener of broker {id} has \
                      port {port}"
                 ));

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use ringlane_command::failure::Failure;
-use ringlane_command::output::tell;
+use ringlane_command::output::eprint_line;
 use ringlane_reactor::{AbandonedDirectory, ClaimedDirectory, host_files};
 
 const PREFIX: &str = "ringlane-dev";
@@ -39,7 +39,10 @@ impl Data {
         let temporary = ClaimedDirectory::new(PREFIX)
             .map_err(|error| format!("cannot write to $TMPDIR: {error}; use --data-dir"))?;
         let path = temporary.path().to_owned();
-        tell(format!("the data in {} is temporary, and will be deleted on exit", path.display()));
+        eprint_line(format!(
+            "the data in {} is temporary, and will be deleted on exit",
+            path.display()
+        ));
         Ok(Self { path, _temporary: Some(temporary), has_leftovers })
     }
 
@@ -61,7 +64,7 @@ fn keep(directory: AbandonedDirectory) -> Result<(), Failure> {
     let shown = directory.path().display().to_string();
     let kept = directory.keep();
     kept.map_err(|error| format!("cannot keep {shown}: {error}; move it to another place"))?;
-    tell(format!("{shown} is no longer temporary, and stays until you delete it"));
+    eprint_line(format!("{shown} is no longer temporary, and stays until you delete it"));
     Ok(())
 }
 
@@ -74,7 +77,7 @@ fn remove_leftovers() -> bool {
             continue;
         }
         let shown = directory.path().display().to_string();
-        tell(match directory.remove() {
+        eprint_line(match directory.remove() {
             Ok(()) => format!("removed {shown}, the data of a run that was killed"),
             Err(error) => format!(
                 "cannot remove {shown}, the data of a run that was killed: {error}; delete it \

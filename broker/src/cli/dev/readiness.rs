@@ -6,7 +6,7 @@ use std::time::Duration;
 use ringlane_client::{Client, ClientConfig};
 use ringlane_command::connect::run_on_shard;
 use ringlane_command::failure::Failure;
-use ringlane_command::output::{print_line, tell};
+use ringlane_command::output::{eprint_line, print_line};
 use ringlane_reactor::{Backoff, Either, Reactor, race};
 use serde_json::{Value, json};
 
@@ -74,7 +74,9 @@ async fn wait_for_services(reactor: &Reactor, brokers: &[Addresses]) {
         while let Err(error) = reactor.connect(service.address).await {
             if reactor.now() >= deadline {
                 let url = service.url();
-                tell(format!("{url} is not reachable: {error}; the broker's warnings say why"));
+                eprint_line(format!(
+                    "{url} is not reachable: {error}; the broker's warnings say why"
+                ));
                 break;
             }
             reactor.sleep(backoff.next_delay()).await;

@@ -6,7 +6,7 @@ use std::process::{Command, ExitStatus};
 use std::time::Duration;
 
 use ringlane_command::failure::Failure;
-use ringlane_command::output::tell;
+use ringlane_command::output::eprint_line;
 use ringlane_config::FROM_ENV;
 use ringlane_reactor::{ChildEvent, Children, termination_requested};
 
@@ -76,7 +76,7 @@ impl Supervisor {
     pub(super) fn run(&mut self) -> Result<Outcome, Failure> {
         while !termination_requested() {
             if self.parent.is_some_and(Parent::has_ended) {
-                tell("the parent process has ended, so the brokers are being stopped");
+                eprint_line("the parent process has ended, so the brokers are being stopped");
                 break;
             }
             self.start_due().map_err(|error| format!("cannot start a broker: {error}"))?;
@@ -137,7 +137,7 @@ impl Supervisor {
 
     /// Shuts all brokers down cleanly. Their warnings about losing each other are not shown.
     pub(super) fn shut_down(mut self) {
-        tell("stopping the brokers");
+        eprint_line("stopping the brokers");
         (0..self.node_of_child.len()).for_each(|child| self.children.terminate(child));
         while self.children.running_count() > 0 {
             if let Some((child, ChildEvent::Line(line))) = self.children.wait(POLL_INTERVAL)
@@ -155,5 +155,5 @@ fn is_notable(line: &str) -> bool {
 }
 
 fn show(index: usize, line: &str) {
-    tell(format!("broker {} | {line}", index + 1));
+    eprint_line(format!("broker {} | {line}", index + 1));
 }

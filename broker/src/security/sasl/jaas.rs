@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use ringlane_config::BrokerConfig;
-use ringlane_properties::{Properties, PropertyError};
+use ringlane_properties::{Properties, PropertyError, decode_text};
 use ringlane_reactor::read_small;
 use ringlane_sasl::Mechanism;
 use ringlane_sasl::jaas::{self, Module};
@@ -44,8 +44,8 @@ pub(super) fn modules(
 fn read_section(path: &Path, listener: &str) -> Result<Vec<Module>, String> {
     let bytes =
         read_small(path, FILE_BYTES_MAX).map_err(|error| format!("cannot read it: {error}"))?;
-    let text = str::from_utf8(&bytes).map_err(|_| "the file is not UTF-8")?;
-    let mut sections = jaas::parse_file(text).map_err(|error| error.to_string())?;
+    let text = decode_text(&bytes).map_err(|error| error.to_string())?;
+    let mut sections = jaas::parse_file(&text).map_err(|error| error.to_string())?;
     let own = sections.remove(&format!("{}.KafkaServer", listener.to_ascii_lowercase()));
     let modules = own.or_else(|| sections.remove("KafkaServer")).unwrap_or_default();
     // Taken literally, the name of a property would become a guessable password.

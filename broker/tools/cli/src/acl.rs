@@ -11,7 +11,7 @@ use ringlane_acl::{Acl, AclFilter, Operation, PatternFilter, PatternType, Permis
 use ringlane_client::Client;
 use ringlane_command::connect::Connect;
 use ringlane_command::failure::Failure;
-use ringlane_command::output::{Table, print, print_json, tell};
+use ringlane_command::output::{Table, eprint_line, print, print_json};
 
 /// Manage ACLs, and find out why an operation is allowed or denied.
 #[derive(Args)]
@@ -136,7 +136,7 @@ async fn delete(client: Client, args: Delete) -> Result<(), Failure> {
         let text = "no ACL matches; `ringlane acl list` shows them, and a prefix needs --prefixed";
         return Err(Failure::Failed(text.into()));
     }
-    tell(format!("{verb} {} ACL(s)", acls.len()));
+    eprint_line(format!("{verb} {} ACL(s)", acls.len()));
     show(&acls, args.selection.json)
 }
 

@@ -12,7 +12,7 @@ use ringlane_client::{
 };
 use ringlane_command::connect::Connect;
 use ringlane_command::failure::Failure;
-use ringlane_command::output::{overwrite_line, print, print_line, tell};
+use ringlane_command::output::{eprint_line, overwrite_line, print, print_line};
 use ringlane_http::http::Request;
 use ringlane_properties::{HIDDEN, is_secret, is_sensitive};
 use ringlane_reactor::{Instant, LocalFuture, Queue, join_all, join_bounded};
@@ -117,7 +117,7 @@ async fn part(
     let collected = reactor.timeout(deadline.saturating_since(reactor.now()), collect).await;
     collected.unwrap_or_else(|_| Err("the request timed out".to_owned().into())).unwrap_or_else(
         |failure| {
-            tell(format!("could not collect {name}: {failure}"));
+            eprint_line(format!("could not collect {name}: {failure}"));
             json!({ "error": failure.to_string() })
         },
     )

@@ -6,7 +6,6 @@ mod execute;
 mod export;
 mod field;
 mod files;
-mod json;
 mod kustomize;
 mod model;
 mod omissions;
@@ -32,7 +31,7 @@ use ringlane_client::Client;
 use ringlane_client::managed::Names;
 use ringlane_command::connect::Connect;
 use ringlane_command::failure::Failure;
-use ringlane_command::output::{Table, print, print_json, print_line, tell};
+use ringlane_command::output::{Table, eprint_line, print, print_json, print_line};
 use serde_json::{Value, json};
 use step::Step;
 
@@ -142,7 +141,7 @@ impl Apply {
             declared.notes.push(note);
         }
         passwords::resolve(&mut declared, &secrets, self.secrets.as_deref())?;
-        declared.notes.iter().for_each(|note| tell(format!("note: {note}")));
+        declared.notes.iter().for_each(|note| eprint_line(format!("note: {note}")));
         self.connect.clone().run(move |client| apply(client, declared.clone(), self.clone()))
     }
 }
@@ -163,9 +162,9 @@ async fn apply(client: Client, declared: Declared, args: Apply) -> Result<(), Fa
         );
     }
     print_plan(&plan.steps, args.json)?;
-    plan.notes.iter().for_each(|note| tell(format!("note: {note}")));
+    plan.notes.iter().for_each(|note| eprint_line(format!("note: {note}")));
     let warnings = warnings.map_err(|failure| failure.and("nothing was changed"))?;
-    warnings.iter().for_each(|warning| tell(format!("warning: {warning}")));
+    warnings.iter().for_each(|warning| eprint_line(format!("warning: {warning}")));
     if !args.dry_run {
         let changes = Vec::from_iter(plan.steps.iter().filter_map(Step::change));
         loss::ask(&client, args.yes, &changes).await?;
@@ -178,7 +177,7 @@ async fn apply(client: Client, declared: Declared, args: Apply) -> Result<(), Fa
         let refused = refused?.join(", ");
         if !refused.is_empty() && !scope.prefixes.is_empty() {
             let needs = "this requires an upgraded cluster, and permission to delete them";
-            tell(format!(
+            eprint_line(format!(
                 "warning: cannot record whether {refused} are managed by `apply`: {needs}"
             ));
         }
@@ -244,7 +243,7 @@ async fn export(client: Client, args: Export) -> Result<(), Failure> {
     if args.only.is_none() && args.prefix.is_empty() {
         notes.other_kinds(&client).await;
     }
-    notes.0.iter().for_each(|note| tell(format!("note: {note}")));
+    notes.0.iter().for_each(|note| eprint_line(format!("note: {note}")));
     if args.json {
         return print_json(&json!({ "apiVersion": "v1", "kind": "List", "items": items }));
     }

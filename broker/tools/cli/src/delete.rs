@@ -3,7 +3,7 @@
 use ringlane_client::{Client, Error};
 use ringlane_command::failure::Failure;
 use ringlane_command::hint;
-use ringlane_command::output::{print_line, tell};
+use ringlane_command::output::{eprint_line, print_line};
 
 /// Calls `delete` for each name and prints which are gone. Fails at the end if one is not.
 pub(crate) async fn delete_each(
@@ -22,7 +22,7 @@ pub(crate) async fn delete_each(
             Err(error) => {
                 let is_about_name = error.code().is_some() || matches!(error, Error::Invalid(_));
                 if let Some(earlier) = failure.replace(error.into()) {
-                    tell(format!("ringlane: {}", hint::add(client, earlier).await));
+                    eprint_line(format!("ringlane: {}", hint::add(client, earlier).await));
                 }
                 if !is_about_name {
                     break;

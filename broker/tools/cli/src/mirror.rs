@@ -15,7 +15,7 @@ use ringlane_client::mirror::{
 use ringlane_client::{Client, Error};
 use ringlane_command::connect::Connect;
 use ringlane_command::failure::Failure;
-use ringlane_command::output::{print, print_json, tell};
+use ringlane_command::output::{eprint_line, print, print_json};
 use ringlane_reactor::Queue;
 use ringlane_wire::ErrorCode;
 use serde_json::{Value, json};
@@ -181,7 +181,7 @@ impl Mirror {
         };
         call(&client, &Alter { name: name.clone(), changes }).await?;
         if matches!(self.action, Action::Delete(_)) && status(&client, name).await.is_ok() {
-            tell(format!("ringlane: {}", reports::remains(name)));
+            eprint_line(format!("ringlane: {}", reports::remains(name)));
         }
         self.show(&json!({ "name": name, "result": verb }), format!("{verb} mirror {name}\n"))
     }
@@ -226,7 +226,7 @@ impl Mirror {
                 return Err(failure.and(remedy));
             }
             if reason != told && now - told_at >= PROGRESS_INTERVAL {
-                tell(format!("ringlane: waiting: {reason}"));
+                eprint_line(format!("ringlane: waiting: {reason}"));
                 (told, told_at) = (reason, now);
             }
         }
@@ -262,7 +262,10 @@ impl Mirror {
         problems.extend(audits.iter().filter_map(reports::difference));
         let groups = audit_groups(client, topics).await;
         problems.extend(groups.differences);
-        groups.warnings.iter().for_each(|warning| tell(format!("ringlane: warning: {warning}")));
+        groups
+            .warnings
+            .iter()
+            .for_each(|warning| eprint_line(format!("ringlane: warning: {warning}")));
         let json = json!({
             "equal": problems.is_empty(),
             "problems": problems,

@@ -5,7 +5,7 @@ use std::path::{self, Path, PathBuf};
 use clap::{Args, Subcommand};
 use ringlane_command::connect::shares_address;
 use ringlane_command::failure::Failure;
-use ringlane_command::output::{print_line, tell};
+use ringlane_command::output::{eprint_line, print_line};
 use ringlane_command::profiles::{
     BOOTSTRAP_KEY, BOOTSTRAP_VARIABLE, CURRENT, PROFILE_VARIABLE, cannot, check_bootstrap, current,
     directory, existing, file, names, stored_choice, variable,
@@ -164,7 +164,9 @@ fn list(rows: Rows) -> Result<(), Failure> {
         let is_chosen = current.as_ref() == Some(&name);
         let is_current = is_chosen && !is_overridden(&properties);
         if is_chosen && !is_current {
-            tell(format!("ringlane: ${BOOTSTRAP_VARIABLE} selects another cluster than {name}"));
+            eprint_line(format!(
+                "ringlane: ${BOOTSTRAP_VARIABLE} selects another cluster than {name}"
+            ));
         }
         all.push(json!({
             "name": name, "current": is_current,

@@ -4,7 +4,7 @@ use std::io::{self, IsTerminal};
 
 use ringlane_client::Client;
 use ringlane_command::failure::Failure;
-use ringlane_command::output::{prompt, tell};
+use ringlane_command::output::{eprint_line, prompt};
 
 /// `has_agreed` is --yes.
 pub(crate) fn must_ask(has_agreed: bool) -> bool {
@@ -23,7 +23,7 @@ pub(crate) fn confirm(cluster: &str, consequences: &[String]) -> Result<(), Fail
     if consequences.is_empty() {
         return Ok(());
     }
-    consequences.iter().for_each(tell);
+    consequences.iter().for_each(eprint_line);
     prompt(&format!("continue on {cluster}? [y/N] "));
     let mut reply = String::new();
     io::stdin().read_line(&mut reply).map_err(|error| format!("cannot read the reply: {error}"))?;

@@ -17,7 +17,7 @@ use ringlane_command::amounts::convert_settings;
 use ringlane_command::connect::Connect;
 use ringlane_command::failure::Failure;
 use ringlane_command::key_value;
-use ringlane_command::output::{Table, list, print, print_json, print_line, tell};
+use ringlane_command::output::{Table, eprint_line, list, print, print_json, print_line};
 use ringlane_command::selection::{Topics, whole_names};
 use ringlane_properties::{Unit, did_you_mean};
 use ringlane_wire::ErrorCode;
@@ -273,7 +273,7 @@ async fn describe_one(
     let latest = wanted(Position::Latest);
     let ends = client.reactor().timeout(END_OFFSET_WAIT, client.list_offsets(name, &latest)).await;
     let ends = ends.unwrap_or_else(|_| {
-        ringlane_command::output::tell(format!(
+        ringlane_command::output::eprint_line(format!(
             "Warning: the end offsets of {name} are unknown, because a leader does not report its \
              own, as while it waits after a crash; `ringlane cluster status` names the cause."
         ));
@@ -383,7 +383,7 @@ async fn warn_of_unknown_keys(client: &Client, topic: &str, keys: &[String]) {
     let Ok(known) = Admin::new(client).describe_configs(&resource).await else { return };
     for key in keys.iter().filter(|key| !known.iter().any(|it| it.name == **key)) {
         let hint = did_you_mean(key, known.iter().map(|it| it.name.as_str()));
-        tell(format!("ringlane: warning: {topic} has no setting {key}{hint}"));
+        eprint_line(format!("ringlane: warning: {topic} has no setting {key}{hint}"));
     }
 }
 
@@ -467,7 +467,7 @@ async fn delete(client: Client, args: Delete) -> Result<(), Failure> {
             true => "reads what they hold, but records that were only in the remote store are lost",
             false => "reads the records back",
         };
-        tell(format!(
+        eprint_line(format!(
             "the files stay on the brokers' disks for {delay} (log.segment.delete.delay.ms), \
              unless a disk fills up; until then, `ringlane log dump --export --deleted` {records}"
         ));

@@ -6,7 +6,7 @@ use ringlane_client::transactions::{self, Description, Listing, ProducerState};
 use ringlane_command::amounts::amount;
 use ringlane_command::connect::Connect;
 use ringlane_command::failure::Failure;
-use ringlane_command::output::{print_line, tell};
+use ringlane_command::output::{eprint_line, print_line};
 use ringlane_command::selection;
 use ringlane_properties::Unit;
 use serde_json::json;
@@ -170,7 +170,7 @@ async fn open_transactions(
     for topic in topics {
         for (index, partition) in (0..).zip(&topic.partitions) {
             if partition.leader.is_none() {
-                tell(format!("ringlane: skipped {}-{index}: it has no leader", topic.name));
+                eprint_line(format!("ringlane: skipped {}-{index}: it has no leader", topic.name));
                 continue;
             }
             let producers = transactions::producers(client, &topic.name, index).await?;

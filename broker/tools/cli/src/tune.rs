@@ -75,7 +75,7 @@ impl Check {
         } else {
             print(report.to_string())?;
         }
-        match report.to_mend().count() {
+        match report.to_change().count() {
             0 => Ok(()),
             1 => Err(Failure::Failed("1 setting should change".into())),
             count => Err(Failure::Failed(format!("{count} settings should change"))),

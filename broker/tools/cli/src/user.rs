@@ -12,7 +12,7 @@ use ringlane_client::{Client, Error, ScramUsers};
 use ringlane_command::amounts::amount;
 use ringlane_command::connect::Connect;
 use ringlane_command::failure::Failure;
-use ringlane_command::output::{Table, print, print_json, print_line, tell};
+use ringlane_command::output::{Table, eprint_line, print, print_json, print_line};
 use ringlane_properties::Unit;
 use ringlane_reactor::read_small;
 use ringlane_sasl::scram::Hash;
@@ -248,10 +248,10 @@ pub(crate) async fn delete_one(
 ) -> Result<(), Error> {
     let Dependents { tokens, endpoints } = users.delete(name, only).await?;
     if tokens > 0 {
-        tell(format!("revoked {tokens} delegation token(s) of {name}"));
+        eprint_line(format!("revoked {tokens} delegation token(s) of {name}"));
     }
     for endpoint in endpoints {
-        tell(format!("revoked the webhook endpoint {endpoint} of {name}"));
+        eprint_line(format!("revoked the webhook endpoint {endpoint} of {name}"));
     }
     Ok(())
 }

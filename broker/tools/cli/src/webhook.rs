@@ -15,7 +15,7 @@ use ringlane_client::{Admin, Client, ConfigResource, manage, route};
 use ringlane_command::amounts::amount;
 use ringlane_command::connect::Connect;
 use ringlane_command::failure::Failure;
-use ringlane_command::output::{print_json, print_line, tell};
+use ringlane_command::output::{eprint_line, print_json, print_line};
 use ringlane_command::position::time;
 use ringlane_properties::Unit;
 use serde_json::{Value, json};
@@ -144,8 +144,8 @@ async fn run(client: Client, command: Command) -> Result<(), Failure> {
             let summary = format!("created {name}, which writes to {topic} as {principal}");
             common.report(&info, &call.secret, summary, &Survey::take(&client).await)?;
             if !common.rows.json {
-                tell(size_limits(&client, topic).await);
-                advice(info.scheme).into_iter().for_each(tell);
+                eprint_line(size_limits(&client, topic).await);
+                advice(info.scheme).into_iter().for_each(eprint_line);
             }
             Ok(())
         }
@@ -282,7 +282,7 @@ impl Common {
         let url = survey.url().map(|base| format!("{base}{path}"));
         survey.warn_if_unserved();
         if !info.may_write {
-            tell(format!(
+            eprint_line(format!(
                 "ringlane: senders get 403 unless an ACL lets {principal} write from their host; \
                  for any host, run `ringlane acl allow '{principal}' --producer --topic {topic}`"
             ));

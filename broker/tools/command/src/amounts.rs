@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 use ringlane_properties::{AmountError, Unit, in_unit_of_setting, months_warning};
 
 use crate::failure::Failure;
-use crate::output::tell;
+use crate::output::eprint_line;
 
 /// Why an option refuses its value.
 #[derive(Debug, PartialEq, Eq)]
@@ -40,7 +40,7 @@ pub fn read(unit: Unit, text: &str) -> Result<i64, AmountError> {
     let may_be_months = unit != Unit::SECONDS && unit.may_mean_months(text);
     let may_be_bits = text.trim_end_matches("/s").ends_with('b');
     if may_be_months || may_be_bits || io::stderr().is_terminal() {
-        tell(format!("ringlane: {text} means {}", unit.describe(number.unsigned_abs())));
+        eprint_line(format!("ringlane: {text} means {}", unit.describe(number.unsigned_abs())));
     }
     Ok(number)
 }
@@ -53,7 +53,7 @@ pub(crate) fn read_setting(key: &str, value: &str) -> Result<Option<i64>, Amount
     if let Some((unit, amount)) = Unit::of_setting(key).zip(number.map(i64::unsigned_abs).or(plain))
     {
         let usual = || format!("{key}={value} means {}", unit.describe(amount));
-        tell(format!("ringlane: {}", months_warning(key, value).unwrap_or_else(usual)));
+        eprint_line(format!("ringlane: {}", months_warning(key, value).unwrap_or_else(usual)));
     }
     Ok(number)
 }

@@ -14,7 +14,7 @@ use ringlane_transport::Dialer;
 use crate::amounts::amount;
 use crate::failure::Failure;
 use crate::hint;
-use crate::output::tell;
+use crate::output::eprint_line;
 use crate::profiles::{self, BOOTSTRAP_KEY, BOOTSTRAP_VARIABLE};
 
 pub(crate) const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
@@ -289,7 +289,7 @@ async fn tell_of_trouble(client: Client) {
         let trouble = client.trouble().filter(|_| before.is_some()).map(Failure::from);
         let trouble = trouble.map(|trouble| trouble.to_string()).filter(|text| *text != told);
         if let Some(trouble) = trouble {
-            tell(format!("ringlane: still trying: {trouble}"));
+            eprint_line(format!("ringlane: still trying: {trouble}"));
             told = trouble;
         }
     }

@@ -8,7 +8,7 @@ use ringlane_client::{Error, ErrorResponse, RecordFault};
 use ringlane_storage::StorageError;
 use ringlane_wire::{ApiKey, ErrorCode};
 
-use crate::output::tell;
+use crate::output::eprint_line;
 
 /// Why a command ended early.
 #[derive(Debug)]
@@ -44,17 +44,17 @@ impl Failure {
             Self::Unread => ExitCode::SUCCESS,
             Self::Drift => ExitCode::from(3),
             Self::Failed(_) | Self::Unknown { .. } => {
-                tell(format!("ringlane: {self}"));
+                eprint_line(format!("ringlane: {self}"));
                 ExitCode::FAILURE
             }
             Self::Lines(lines) => {
                 for (index, line) in lines.iter().enumerate() {
-                    tell(format!("{}{line}", if index == 0 { "ringlane: " } else { "" }));
+                    eprint_line(format!("{}{line}", if index == 0 { "ringlane: " } else { "" }));
                 }
                 ExitCode::FAILURE
             }
             Self::Usage(_) => {
-                tell(format!("ringlane: {self} (see --help)"));
+                eprint_line(format!("ringlane: {self} (see --help)"));
                 ExitCode::from(2)
             }
         }

@@ -6,12 +6,19 @@
 //! an export pass it unescaped.
 
 use std::io::{self, IsTerminal, Write};
+use std::sync::LazyLock;
+
+use comfy_table::presets::NOTHING;
+use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::escape;
 use crate::failure::Failure;
 
-/// Clears the line of a terminal and goes to its start.
-const START_OF_LINE: &str = "\r\x1b[K";
+/// The line on standard error that says how far a command is. Only a terminal shows it.
+static STATUS: LazyLock<ProgressBar> = LazyLock::new(|| {
+    let style = ProgressStyle::with_template("{wide_msg}").expect("a valid template");
+    ProgressBar::no_length().with_style(style)
+});
 
 /// Prints one line. A line break in `text`, as from a name, is escaped.
 pub fn print_line(text: impl AsRef<str>) -> Result<(), Failure> {
@@ -45,17 +52,18 @@ pub fn print_records(lines: &[u8]) -> Result<(), Failure> {
 }
 
 /// Writes one line to standard error. A failure to write it is ignored.
-pub fn tell(text: impl AsRef<str>) {
-    // On a terminal a line may stand there that says how far the command is.
-    let start = if io::stderr().is_terminal() { START_OF_LINE } else { "" };
-    let _ = writeln!(io::stderr(), "{start}{}", escape::line(text.as_ref()));
+pub fn eprint_line(text: impl AsRef<str>) {
+    overwrite_line("");
+    let _ = writeln!(io::stderr(), "{}", escape::line(text.as_ref()));
 }
 
-/// Replaces the unfinished line on standard error, if that is a terminal.
+/// Replaces the unfinished line on standard error, if that is a terminal. No text removes it.
 pub fn overwrite_line(text: &str) {
-    if io::stderr().is_terminal() {
-        let _ = write!(io::stderr(), "{START_OF_LINE}{}", escape::line(text));
+    if text.is_empty() {
+        return STATUS.finish_and_clear();
     }
+    STATUS.set_message(escape::line(text));
+    STATUS.reset();
 }
 
 /// Returns the columns and the lines of standard output, if that is a terminal.
@@ -87,6 +95,9 @@ pub fn print_json(value: &serde_json::Value) -> Result<(), Failure> {
     print(format!("{value:#}\n"))
 }
 
+/// The spaces between two columns.
+const GAP: u16 = 2;
+
 /// Rows under a head, in columns as wide as their widest cell.
 pub struct Table {
     rows: Vec<Vec<String>>,
@@ -107,7 +118,10 @@ impl Table {
     /// Leaves out the middle of each last cell that would make its line longer than `columns`.
     pub fn shorten_last_column(&mut self, columns: usize) {
         const KEPT_MIN: usize = 16;
-        let before: usize = self.widths().iter().rev().skip(1).map(|width| width + 2).sum();
+        let widths = self.layout().column_max_content_widths();
+        let gapped =
+            widths.iter().rev().skip(1).map(|width| usize::from(width.saturating_add(GAP)));
+        let before: usize = gapped.sum();
         let room = columns.saturating_sub(before).max(KEPT_MIN);
         for cell in self.rows.iter_mut().filter_map(|row| row.last_mut()) {
             let mut characters = Vec::from_iter(cell.chars());
@@ -118,23 +132,16 @@ impl Table {
         }
     }
 
-    fn widths(&self) -> Vec<usize> {
-        let width = |column: usize| self.rows.iter().map(|row| row[column].chars().count()).max();
-        (0..self.rows[0].len()).filter_map(width).collect()
+    fn layout(&self) -> comfy_table::Table {
+        let mut table = comfy_table::Table::new();
+        table.load_style(NOTHING).add_rows(&self.rows);
+        table.column_iter_mut().for_each(|column| _ = column.set_padding((0, GAP)));
+        table
     }
 
     /// Returns its lines.
     pub fn text(&self) -> String {
-        let (widths, mut text) = (self.widths(), String::new());
-        for row in &self.rows {
-            let mut line = String::new();
-            for (cell, width) in row.iter().zip(&widths) {
-                line.push_str(&format!("{cell:width$}  "));
-            }
-            text.push_str(line.trim_end());
-            text.push('\n');
-        }
-        text
+        self.layout().trim_fmt() + "\n"
     }
 }
 
@@ -152,6 +159,13 @@ mod tests {
         let mut table = Table::new(&["NAME", "N"]);
         table.row(vec!["a-long-name".into(), "1".into()]);
         assert_eq!(table.text(), "NAME         N\na-long-name  1\n");
+    }
+
+    #[test]
+    fn a_wide_character_takes_two_columns() {
+        let mut table = Table::new(&["GROUP", "N"]);
+        table.row(vec!["注文".into(), "1".into()]);
+        assert_eq!(table.text(), "GROUP  N\n注文   1\n");
     }
 
     #[test]

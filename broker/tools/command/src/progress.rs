@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use ringlane_reactor::{Queue, Reactor, Task};
 
-use crate::output::{overwrite_line, tell};
+use crate::output::{eprint_line, overwrite_line};
 
 /// Nothing is told before.
 const QUIET: Duration = Duration::from_secs(2);
@@ -59,7 +59,7 @@ impl Progress {
     pub fn end(self, verb: &str, what: &str) {
         let text = self.counts.text();
         drop(self);
-        tell(format!("{verb} {text} {what}"));
+        eprint_line(format!("{verb} {text} {what}"));
     }
 }
 

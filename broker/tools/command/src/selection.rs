@@ -5,7 +5,7 @@ use regex::RegexSet;
 use ringlane_client::{Client, NodeId, route};
 
 use crate::failure::Failure;
-use crate::output::tell;
+use crate::output::eprint_line;
 
 // Topics by name or by pattern.
 #[derive(Args, Clone)]
@@ -45,7 +45,9 @@ impl Topics {
         let (mut names, schemas) = (self.resolve(client).await?, ringlane_registry::TOPIC);
         let is_named = self.names.iter().any(|name| name == schemas);
         if !is_named && names.iter().any(|name| name == schemas) {
-            tell(format!("skipping {schemas}, the schema registry's topic; name it to include it"));
+            eprint_line(format!(
+                "skipping {schemas}, the schema registry's topic; name it to include it"
+            ));
             names.retain(|name| name != schemas);
         }
         if names.is_empty() {

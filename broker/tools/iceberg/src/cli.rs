@@ -8,7 +8,7 @@ use clap::{Args, Parser, Subcommand};
 use ringlane_command::connect::Connect;
 use ringlane_command::failure::Failure;
 use ringlane_command::key_value;
-use ringlane_command::output::tell;
+use ringlane_command::output::eprint_line;
 use ringlane_command::registry::RegistryUrl;
 use ringlane_properties::Properties;
 use ringlane_remote::{Location, StoreConfig};
@@ -207,7 +207,7 @@ struct LogLine;
 
 impl io::Write for LogLine {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        tell(String::from_utf8_lossy(line).trim_end());
+        eprint_line(String::from_utf8_lossy(line).trim_end());
         Ok(line.len())
     }
 

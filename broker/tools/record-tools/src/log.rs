@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use ringlane_command::failure::Failure;
-use ringlane_command::output::tell;
+use ringlane_command::output::eprint_line;
 use ringlane_reactor::Reactor;
 use ringlane_storage::StorageError;
 use ringlane_storage::inspect::{self, PartitionPath, Target};
@@ -82,7 +82,7 @@ async fn partitions(reactor: &Reactor, path: &Path) -> Result<Vec<PartitionPath>
 /// Says on standard error which directories in the data directory `dir` hold logs that no start serves.
 async fn tell_unserved(reactor: &Reactor, dir: &Path) -> Result<(), Failure> {
     for (path, why) in inspect::unserved(&reactor.disk(), dir).await? {
-        tell(format!("ringlane: {}: {why}", path.display()));
+        eprint_line(format!("ringlane: {}: {why}", path.display()));
     }
     Ok(())
 }
@@ -92,7 +92,7 @@ async fn warn_if_in_use(reactor: &Reactor, dir: &Path) -> bool {
     // Other errors do not matter: a directory of someone else's, or read-only, can be looked at all the same.
     let locked = inspect::lock(&reactor.disk(), dir).await;
     if let Err(StorageError::InUse(dir)) = &locked {
-        tell(format!(
+        eprint_line(format!(
             "ringlane: a broker is running on {}, so the newest batches and index entries may \
              look incomplete",
             dir.display()

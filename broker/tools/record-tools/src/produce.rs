@@ -26,7 +26,7 @@ use ringlane_client::{Acks, Client, Error, Ledger, Producer, ProducerConfig, Pro
 use ringlane_command::connect::Connect;
 use ringlane_command::failure::Failure;
 use ringlane_command::key_value;
-use ringlane_command::output::tell;
+use ringlane_command::output::eprint_line;
 use ringlane_command::progress::Progress;
 use ringlane_command::topic_name::TopicName;
 use ringlane_reactor::{Either, Reactor, race};
@@ -239,7 +239,7 @@ impl Sink<'_> {
         if let Either::First(flushed) = race(self.producer.flush(), deadline).await {
             return flushed;
         }
-        tell("ringlane: interrupted before all records were acknowledged");
+        eprint_line("ringlane: interrupted before all records were acknowledged");
         let error = Error::NotDelivered { within: SIGNAL_GRACE, last: None };
         self.ledger.borrow_mut().abandon(&error);
         Err(error)
@@ -310,7 +310,7 @@ async fn produce(client: Client, args: Produce) -> Result<(), Failure> {
     let has_input = !args.tombstone || args.key.is_none();
     let is_typed = has_input && args.files.is_empty() && io::stdin().is_terminal();
     if is_typed && !args.quiet {
-        tell("each line that you type becomes a record; press Ctrl-D to finish");
+        eprint_line("each line that you type becomes a record; press Ctrl-D to finish");
     }
     let missing = if args.quiet { None } else { Missing::find(&client, &args.topic).await };
     let sink = Sink {

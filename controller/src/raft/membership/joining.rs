@@ -19,7 +19,7 @@ use crate::member::Member;
 use crate::raft::election;
 use crate::raft::node::{LOOK_INTERVAL, Node, stopped};
 use crate::raft::quorum::Quorum;
-use crate::raft::rpc::message::{Greeting, Joiner, Question, Reply};
+use crate::raft::rpc::message::{Handshake, Joiner, Question, Reply};
 use crate::raft::rpc::report::Report;
 
 /// How many voters a cluster is founded with, at most. Others can get a vote afterwards.
@@ -47,14 +47,14 @@ enum Step {
 /// Decides by what the others answered; `own` is this controller's greeting. A cluster is founded
 /// only when every listed controller has answered that it has none, by the lowest `node.id`: so two
 /// clusters never come to be.
-fn next_step(own: &Greeting, listed: usize, answers: &[Greeting]) -> Step {
+fn next_step(own: &Handshake, listed: usize, answers: &[Handshake]) -> Step {
     let in_cluster = answers.iter().find(|greeting| greeting.is_in_cluster);
     if let Some(greeting) = in_cluster {
         let (id, member) =
             greeting.active.clone().unwrap_or_else(|| (greeting.id, greeting.member.clone()));
         return Step::Join(id, member);
     }
-    let mut all: BTreeMap<i32, &Greeting> =
+    let mut all: BTreeMap<i32, &Handshake> =
         answers.iter().map(|greeting| (greeting.member.node, greeting)).collect();
     all.insert(own.member.node, own);
     let is_lowest = all.keys().next() == Some(&own.member.node);
@@ -254,7 +254,7 @@ impl Joining<'_> {
             same.any(|other| other.generation > peer.generation)
         };
         peers.sort_by_key(|peer| (is_outdated(peer), Reverse(foreign::rank(peer))));
-        let greetings: Vec<Greeting> = peers.iter().map(|peer| peer.greeting.clone()).collect();
+        let greetings: Vec<Handshake> = peers.iter().map(|peer| peer.greeting.clone()).collect();
         let listed = self.quorum.endpoints().len();
         let have_logs = peers.iter().any(|peer| peer.status.has_logs) || survey.own.status.has_logs;
         let may_found = self.is_controller && node.0.is_listed.get() && !have_logs;

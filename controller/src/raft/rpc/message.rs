@@ -94,7 +94,7 @@ pub enum HeartbeatReply {
 pub(in crate::raft) enum Reply {
     /// The question was for another controller than the one that lives here.
     WrongController,
-    Greeting(Greeting),
+    Handshake(Handshake),
     Appended(AppendReply),
     Voted {
         ballot: Ballot,
@@ -119,7 +119,7 @@ pub(in crate::raft) enum Reply {
 
 /// Who a controller is and what it knows.
 #[derive(Archive, Serialize, Deserialize, Clone, PartialEq, Eq, Debug)]
-pub(in crate::raft) struct Greeting {
+pub(in crate::raft) struct Handshake {
     pub(in crate::raft) id: u64,
     pub(in crate::raft) member: Member,
     /// Whether it belongs to a cluster.

@@ -403,7 +403,7 @@ impl Network {
 
 fn report((reply, trailer): (Reply, Trailer)) -> Result<Report, CallError> {
     match reply {
-        Reply::Greeting(greeting) => Ok(Report::new(greeting, trailer)),
+        Reply::Handshake(greeting) => Ok(Report::new(greeting, trailer)),
         other => Err(CallError::Unanswered(format!("unexpected response: {other:?}"))),
     }
 }

@@ -1,12 +1,12 @@
 //! What a node says about itself in response to a greeting, and how two such reports relate.
 
 use super::claims::Claimant;
-use super::message::Greeting;
+use super::message::Handshake;
 use super::trailer::{Roster, Status, Trailer};
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(in crate::raft) struct Report {
-    pub(in crate::raft) greeting: Greeting,
+    pub(in crate::raft) greeting: Handshake,
     /// Empty where it is unknown.
     pub(in crate::raft) cluster_id: String,
     pub(in crate::raft) generation: Option<u64>,
@@ -17,7 +17,7 @@ pub(in crate::raft) struct Report {
 }
 
 impl Report {
-    pub(in crate::raft) fn new(greeting: Greeting, trailer: Trailer) -> Self {
+    pub(in crate::raft) fn new(greeting: Handshake, trailer: Trailer) -> Self {
         let (cluster_id, generation) =
             trailer.sender.map(|sender| (sender.cluster_id, sender.generation)).unwrap_or_default();
         let status = trailer.status.unwrap_or_default();

@@ -94,7 +94,7 @@ pub(super) struct Pace {
 }
 
 /// What became of a batch that was answered.
-pub(super) enum Answered {
+pub(super) enum BatchOutcome {
     Acknowledged(Batch, i64),
     GivenUp(Batch, Error),
     /// It is in the queue again.
@@ -248,7 +248,7 @@ impl PartitionQueue {
         answer: Result<i64, Error>,
         now: Instant,
         pause: impl FnOnce(u32) -> Duration,
-    ) -> Answered {
+    ) -> BatchOutcome {
         let was_in_flight = self.in_flight.remove(&batch.number);
         assert!(was_in_flight, "only what is in flight is answered");
         self.is_identity_known = answer.is_ok() && batch.stamp.is_some();
@@ -260,7 +260,7 @@ impl PartitionQueue {
                 if self.acknowledged.len() > BATCHES_REMEMBERED {
                     self.acknowledged.pop_first();
                 }
-                Answered::Acknowledged(batch, offset)
+                BatchOutcome::Acknowledged(batch, offset)
             }
             Err(error) if self.splits_after(&error) && batch.record_count() > 1 => {
                 let before = batch.held_bytes();
@@ -271,21 +271,21 @@ impl PartitionQueue {
                 let parts = batch.split();
                 let after = parts.iter().map(Batch::held_bytes).sum();
                 self.returned.extend(parts);
-                Answered::Split { before, after }
+                BatchOutcome::Split { before, after }
             }
             Err(error) if self.retries_after(&error, batch.number) => {
                 batch.is_in_doubt |= leaves_doubt(&error);
                 self.wants_pause |= error.is_retriable();
                 batch.last_error = Some(Rc::new(error));
                 self.returned.push(batch);
-                Answered::Again
+                BatchOutcome::Again
             }
             Err(error) => {
                 self.has_gap |= batch.stamp.is_some();
                 if is_about_content(&error) && batch.stamp.is_some() {
                     self.first_rejected = Some(earliest(self.first_rejected, batch.number));
                 }
-                Answered::GivenUp(batch, error)
+                BatchOutcome::GivenUp(batch, error)
             }
         };
         if self.in_flight.is_empty() && !self.returned.is_empty() {

@@ -10,7 +10,7 @@ use ringlane_wire::ErrorCode;
 use super::batch::{Batch, Delivery, Identity};
 use super::compression::CompressionRatio;
 use super::partitioner::{self, Sticky};
-use super::queue::{Answered, PartitionQueue};
+use super::queue::{BatchOutcome, PartitionQueue};
 use super::sender::Shared;
 use super::transaction::Transaction;
 use super::transactional::batch_failed;
@@ -258,10 +258,10 @@ impl State {
         let pause = |n| pause(n, config.backoff_min, config.backoff_max, reactor.random_u64());
         let queue = &mut self.queues[index];
         match queue.answered(batch, answer, reactor.now(), pause) {
-            Answered::Acknowledged(batch, offset) => self.end(batch, Ok(offset)),
-            Answered::GivenUp(batch, error) => self.end(batch, Err(error)),
-            Answered::Again => {}
-            Answered::Split { before, after } => {
+            BatchOutcome::Acknowledged(batch, offset) => self.end(batch, Ok(offset)),
+            BatchOutcome::GivenUp(batch, error) => self.end(batch, Err(error)),
+            BatchOutcome::Again => {}
+            BatchOutcome::Split { before, after } => {
                 let known = self.topics.get_mut(&self.queues[index].topic);
                 if let Some(estimate) = known.and_then(|known| known.compression.as_mut()) {
                     *estimate = CompressionRatio::default();

@@ -152,7 +152,7 @@ impl Shard {
     /// Drops every task and waits until the kernel has let go of every buffer.
     fn wind_up(self: &Rc<Self>) {
         loop {
-            let keys = self.tasks.borrow().keys();
+            let keys = Vec::from_iter(self.tasks.borrow().keys());
             let futures: Vec<_> = keys
                 .into_iter()
                 .filter_map(|key| self.tasks.borrow().get(key).cloned()?.cancel())

@@ -12,9 +12,9 @@ use std::task::{Context, Poll, Waker};
 
 use io_uring::types::Fd;
 use io_uring::{cqueue, opcode};
+use slotmap::DefaultKey;
 
 use super::ring::{Multishot, Slot};
-use super::slab::Key;
 use super::{Shard, Stream, op};
 use crate::linux::socket;
 
@@ -33,7 +33,7 @@ struct Accepting {
 struct State {
     accepted: VecDeque<io::Result<OwnedFd>>,
     /// The accept under way.
-    armed: Option<Key>,
+    armed: Option<DefaultKey>,
     cancelling: bool,
     taker: Option<Waker>,
 }

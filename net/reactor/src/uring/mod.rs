@@ -19,7 +19,6 @@ mod ring;
 mod run;
 mod send_file;
 mod shard;
-mod slab;
 mod sleep;
 mod stream;
 mod task;

@@ -8,17 +8,17 @@ use std::rc::Rc;
 use std::task::{Context, Poll};
 
 use io_uring::squeue::Entry;
+use slotmap::DefaultKey;
 
 use super::Shard;
 use super::ring::Slot;
-use super::slab::Key;
 
 /// An operation under way. It owns what the kernel may touch; dropped early, it cancels the operation and leaves that
 /// with the ring until the kernel is done.
 pub(super) struct Op<R: 'static> {
     shard: Rc<Shard>,
     /// None once completed.
-    key: Option<Key>,
+    key: Option<DefaultKey>,
     resources: Option<R>,
     yields_descriptor: bool,
 }

@@ -17,11 +17,11 @@ use std::task::{Context, Poll, Waker};
 
 use io_uring::types::Fd;
 use io_uring::{cqueue, opcode};
+use slotmap::DefaultKey;
 
 use super::Shard;
 use super::buffers::{Buffers, GROUP};
 use super::ring::{Multishot, Ring, Slot};
-use super::slab::Key;
 use crate::Queue;
 use crate::linux::socket;
 use crate::sync::yield_now;
@@ -82,7 +82,7 @@ struct State {
     unread_bytes: usize,
     end: Option<End>,
     /// The receive under way.
-    armed: Option<Key>,
+    armed: Option<DefaultKey>,
     cancelling: bool,
     /// Found no buffer, and is started again when one is back.
     starved: bool,

@@ -15,12 +15,12 @@ use std::time::Duration;
 use crossbeam_queue::SegQueue;
 use io_uring::types::{CancelBuilder, Fd, SubmitArgs, Timespec};
 use io_uring::{EnterFlags, IoUring, Submitter, cqueue, opcode, squeue};
+use slotmap::{DefaultKey, Key, KeyData, SlotMap};
 
 use super::Shard;
 use super::buffers::Buffers;
 use super::fixed::FixedTable;
 use super::receive::Receiving;
-use super::slab::{Key, Slab};
 use crate::ShardConfig;
 use crate::linux::cpu_set;
 
@@ -58,7 +58,7 @@ pub(super) struct Ring {
     uring: RefCell<IoUring>,
     /// Completions taken from the kernel and not yet handed out: what one reap finds, at most.
     taken: RefCell<VecDeque<Completion>>,
-    pub(super) slots: RefCell<Slab<Slot>>,
+    pub(super) slots: RefCell<SlotMap<DefaultKey, Slot>>,
     pub(super) buffers: Rc<Buffers>,
     /// The table of registered buffers for direct writes.
     fixed: RefCell<FixedTable>,
@@ -96,7 +96,7 @@ impl Ring {
         let _ = uring.submitter().register_iowq_max_workers(&mut [FILE_WORKERS_MAX, 0]);
         let buffers = Buffers::register(&uring.submitter(), config)?;
         let fixed = RefCell::new(FixedTable::register(&uring.submitter(), config.cpus.len()));
-        let (uring, slots) = (RefCell::new(uring), RefCell::new(Slab::new()));
+        let (uring, slots) = (RefCell::new(uring), RefCell::new(SlotMap::new()));
         let (buffers, in_flight, ending) = (Rc::new(buffers), Cell::new(0), Cell::new(false));
         let starved = RefCell::new(Vec::new());
         let taken = RefCell::new(VecDeque::with_capacity(config.ring_entries as usize));
@@ -145,11 +145,11 @@ impl Ring {
     ///
     /// # Safety
     /// As [`Ring::push`].
-    pub(super) unsafe fn start(&self, entry: squeue::Entry, slot: Slot) -> Key {
+    pub(super) unsafe fn start(&self, entry: squeue::Entry, slot: Slot) -> DefaultKey {
         let key = self.slots.borrow_mut().insert(slot);
         self.in_flight.set(self.in_flight.get() + 1);
         // SAFETY: as our caller promises.
-        unsafe { self.push(&entry.user_data(key.as_u64())) };
+        unsafe { self.push(&entry.user_data(key.data().as_ffi())) };
         key
     }
 
@@ -179,8 +179,8 @@ impl Ring {
     }
 
     /// Asks the kernel to end an operation early. It still completes.
-    pub(super) fn cancel(&self, key: Key) {
-        let cancel = opcode::AsyncCancel::new(key.as_u64()).build().user_data(NOBODY);
+    pub(super) fn cancel(&self, key: DefaultKey) {
+        let cancel = opcode::AsyncCancel::new(key.data().as_ffi()).build().user_data(NOBODY);
         // SAFETY: a cancellation points to nothing.
         unsafe { self.push(&cancel) };
     }
@@ -263,7 +263,7 @@ impl Ring {
             BELL => return self.poll_bell(shard.inbox.bell()),
             _ => {}
         }
-        let key = Key::from_u64(user_data);
+        let key = DefaultKey::from(KeyData::from_ffi(user_data));
         let last = !cqueue::more(flags);
         if last {
             let in_flight = self.in_flight.get();
@@ -335,7 +335,7 @@ impl Drop for Ring {
             );
         }
         if self.in_flight.get() > 0 {
-            keep_forever((self.slots.replace(Slab::new()), self.buffers.clone()));
+            keep_forever((self.slots.replace(SlotMap::new()), self.buffers.clone()));
         }
     }
 }

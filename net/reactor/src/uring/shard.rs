@@ -7,8 +7,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::task::Waker;
 
+use slotmap::{DefaultKey, SlotMap};
+
 use super::ring::Ring;
-use super::slab::Slab;
 use super::sleep::Timers;
 use super::task::{Queues, TaskCell};
 use super::waker::Inbox;
@@ -24,7 +25,7 @@ pub(crate) struct Shard {
     pub(super) config: Rc<ShardConfig>,
     pub(super) ring: Ring,
     pub(super) inbox: Arc<Inbox>,
-    pub(super) tasks: RefCell<Slab<Rc<TaskCell>>>,
+    pub(super) tasks: RefCell<SlotMap<DefaultKey, Rc<TaskCell>>>,
     pub(super) timers: Timers,
     pub(super) queues: Queues,
     pub(super) loop_state: LoopState,
@@ -97,7 +98,7 @@ impl Shard {
             ring: Ring::new(&config)?,
             config: Rc::new(config),
             inbox,
-            tasks: RefCell::new(Slab::new()),
+            tasks: RefCell::new(SlotMap::new()),
             timers: Timers::default(),
             queues: Queues::default(),
             loop_state: LoopState::default(),

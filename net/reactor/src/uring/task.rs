@@ -12,9 +12,9 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use glommio::{Latency, Shares};
+use slotmap::DefaultKey;
 
 use super::Shard;
-use super::slab::Key;
 use super::waker::TaskWaker;
 use crate::Queue;
 
@@ -106,7 +106,7 @@ impl Shard {
     }
 
     pub(crate) fn spawn(&self, priority: Queue, name: &'static str, body: Body) -> TaskHandle {
-        let key = self.tasks.borrow_mut().insert_with(|key| {
+        let key = self.tasks.borrow_mut().insert_with_key(|key| {
             let state = Arc::new(TaskWaker::new(self.inbox.clone(), key));
             let (future, waker) = (RefCell::new(Some(body)), Waker::from(state.clone()));
             let (priority, cancelled) = (Cell::new(priority), Cell::new(false));
@@ -117,7 +117,7 @@ impl Shard {
     }
 
     /// Puts a task that is marked as scheduled into its queue.
-    pub(super) fn schedule(&self, key: Key) {
+    pub(super) fn schedule(&self, key: DefaultKey) {
         // A task that has ended may still be woken: nothing is left to do then.
         let Some(task) = self.tasks.borrow().get(key).cloned() else { return };
         self.loop_state.ready.set(self.loop_state.ready.get() + 1);

@@ -12,14 +12,14 @@ use std::task::Wake;
 
 use crossbeam_queue::SegQueue;
 use rustix::event::{EventfdFlags, eventfd};
+use slotmap::DefaultKey;
 
 use super::shard::{Shard, with_local};
-use super::slab::Key;
 
 /// What other threads may touch of a shard.
 pub(super) struct Inbox {
     /// Tasks woken from elsewhere. Each is here once at most, so their number bounds it.
-    woken: SegQueue<Key>,
+    woken: SegQueue<DefaultKey>,
     /// Set by the shard before it sleeps; who clears it rings the bell.
     sleeping: AtomicBool,
     stop: AtomicBool,
@@ -68,7 +68,7 @@ impl Inbox {
         !self.woken.is_empty() || self.stop.load(Ordering::Relaxed)
     }
 
-    pub(super) fn next_woken(&self) -> Option<Key> {
+    pub(super) fn next_woken(&self) -> Option<DefaultKey> {
         self.woken.pop()
     }
 
@@ -89,18 +89,18 @@ impl Inbox {
 /// The waker of one task.
 pub(super) struct TaskWaker {
     inbox: Arc<Inbox>,
-    key: Key,
+    key: DefaultKey,
     /// Whether the task is going to be polled after now.
     scheduled: AtomicBool,
 }
 
 impl TaskWaker {
     /// The waker of a new task, which is scheduled from the start.
-    pub(super) fn new(inbox: Arc<Inbox>, key: Key) -> Self {
+    pub(super) fn new(inbox: Arc<Inbox>, key: DefaultKey) -> Self {
         Self { inbox, key, scheduled: AtomicBool::new(true) }
     }
 
-    pub(super) fn key(&self) -> Key {
+    pub(super) fn key(&self) -> DefaultKey {
         self.key
     }
 
@@ -135,13 +135,12 @@ impl Wake for TaskWaker {
 
 #[cfg(test)]
 mod tests {
-    use super::super::slab::Slab;
     use super::*;
 
     #[test]
     fn a_wake_that_no_shard_takes_does_not_keep_the_inbox_alive() {
         let inbox = Arc::new(Inbox::new().unwrap());
-        let waker = Arc::new(TaskWaker::new(inbox.clone(), Slab::new().insert(())));
+        let waker = Arc::new(TaskWaker::new(inbox.clone(), DefaultKey::default()));
         waker.begin_poll();
         waker.wake();
         assert!(inbox.has_work());

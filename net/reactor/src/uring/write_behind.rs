@@ -9,10 +9,10 @@ use std::rc::Rc;
 use bytes::{Buf, Bytes};
 use io_uring::opcode;
 use io_uring::types::Fd;
+use slotmap::DefaultKey;
 
 use super::Shard;
 use super::ring::{Multishot, Slot};
-use super::slab::Key;
 use crate::Notify;
 
 /// A wake-up costs little beside a larger send, whose writer should notice a full socket.
@@ -23,7 +23,7 @@ pub(super) struct WriteBehind {
     fd: Rc<OwnedFd>,
     /// Changed only while no send is in flight.
     unsent: RefCell<Bytes>,
-    in_flight: Cell<Option<Key>>,
+    in_flight: Cell<Option<DefaultKey>>,
     errno: Cell<Option<i32>>,
     ended: Notify,
 }

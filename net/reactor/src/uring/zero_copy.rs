@@ -14,11 +14,11 @@ use std::task::{Poll, Waker};
 use bytes::Bytes;
 use io_uring::types::Fd;
 use io_uring::{cqueue, opcode};
+use slotmap::DefaultKey;
 
 use super::Shard;
 use super::op::outcome;
 use super::ring::{Multishot, Slot};
-use super::slab::Key;
 use crate::linux::is_any;
 use crate::linux::message::Message;
 
@@ -58,7 +58,7 @@ struct Sending {
 }
 
 /// Cancels a send whose future is dropped before its result.
-struct Cancel<'a>(&'a Shard, Key, &'a Sending);
+struct Cancel<'a>(&'a Shard, DefaultKey, &'a Sending);
 
 impl ZeroCopy {
     pub(super) fn suits(&self, shard: &Shard, parts: &[Bytes]) -> bool {

@@ -218,7 +218,7 @@ fn a_target_that_fails_leaves_the_log_as_it_was() {
         cluster.simulation.run_for(Duration::from_secs(1));
         assert!(acknowledged.get() > before + 10, "the producer goes on at {operation}");
         cluster.crash(CrashKind::Power);
-        cluster.simulation.mend_directories(host);
+        cluster.simulation.repair_directories(host);
         cluster.start();
         assert_whole(&mut cluster, acknowledged.get());
         assert_eq!(directories(&cluster), BTreeSet::from([from.to_owned()]));
@@ -275,7 +275,7 @@ fn a_copy_that_waits_for_a_missing_directory_keeps_its_log_start() {
     cluster.simulation.fail_directory(host, "/third").expect("it is there");
     cluster.start();
     cluster.stop();
-    cluster.simulation.mend_directories(host);
+    cluster.simulation.repair_directories(host);
     cluster.start();
     let start = cluster.client(async |mut client| client.start_offset("orders", 0).await);
     assert_eq!(start.ok(), Some(1));
@@ -293,7 +293,7 @@ fn a_log_stays_online_when_the_last_rename_of_its_move_fails() {
     cluster.simulation.seal(host, to).expect("it is there");
     cluster.simulation.run_for(Duration::from_secs(2));
     put(&mut cluster, "orders", &*value(RECORDS).leak()).expect("the old directory works");
-    cluster.simulation.mend_directories(host);
+    cluster.simulation.repair_directories(host);
     cluster.restart(CrashKind::Power);
     assert_eq!(directories(&cluster), BTreeSet::from([from.to_owned()]));
     assert_whole(&mut cluster, RECORDS + 1);

@@ -90,7 +90,7 @@ fn a_log_that_cannot_be_written_goes_offline_alone_and_keeps_all() {
             1 => cluster.crash(CrashKind::Process),
             _ => cluster.stop(),
         }
-        cluster.simulation.mend_directories(cluster.broker);
+        cluster.simulation.repair_directories(cluster.broker);
         cluster.start();
         assert_eq!(all(&mut cluster, "orders"), ["one", "two"]);
         assert_eq!(put(&mut cluster, "orders", "three").ok(), Some(2));

@@ -101,7 +101,7 @@ fn what_is_in_the_other_directory_goes_on() {
         let outcomes = put_all(&mut cluster, "orders", "two");
         assert_second_is_offline(&cluster, outcomes, 1);
         cluster.simulation.run_for(Duration::from_secs(1));
-        cluster.simulation.mend_directories(cluster.broker);
+        cluster.simulation.repair_directories(cluster.broker);
         // What failed is not tried again as if nothing had happened.
         let outcomes = put_all(&mut cluster, "orders", "three");
         assert_second_is_offline(&cluster, outcomes, 2);
@@ -128,7 +128,7 @@ fn a_broker_with_a_failed_directory_stops_in_order() {
         cluster.simulation.run_for(Duration::from_secs(1));
         cluster.stop();
         assert_eq!(cluster.exit(), Some(Ok(())));
-        cluster.simulation.mend_directories(cluster.broker);
+        cluster.simulation.repair_directories(cluster.broker);
         let files = cluster.simulation.files(cluster.broker);
         let marked = files.iter().filter(|path| path.ends_with(".kafka_cleanshutdown"));
         assert_eq!(marked.collect::<Vec<_>>(), ["/data/.kafka_cleanshutdown"]);
@@ -152,7 +152,7 @@ fn a_directory_that_fails_at_the_start_is_left_out() {
         create(&mut cluster, "others");
         assert!(put_all(&mut cluster, "others", "one").iter().all(Result::is_ok));
         cluster.crash(CrashKind::Power);
-        cluster.simulation.mend_directories(cluster.broker);
+        cluster.simulation.repair_directories(cluster.broker);
         cluster.start();
         assert_eq!(within(&cluster, SECOND, "orders"), second, "nothing was created twice");
         assert_has(&mut cluster, &second, &["one"]);
@@ -180,7 +180,7 @@ fn a_directory_that_fails_during_the_start_takes_nothing_along() {
         let outcomes = put_all(&mut cluster, "orders", "two");
         assert_second_is_offline(&cluster, outcomes, 1);
         cluster.crash(CrashKind::Power);
-        cluster.simulation.mend_directories(host);
+        cluster.simulation.repair_directories(host);
         cluster.start();
         for partition in second {
             let fetched = cluster.client(move |mut client| async move {

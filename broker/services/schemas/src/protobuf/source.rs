@@ -33,7 +33,7 @@ pub(super) fn parse(name: &str, text: &str, tokens: &mut usize) -> Result<FileDe
 /// which the parser recurses.
 fn simplified(text: &str, tokens: &mut usize) -> Result<String> {
     let mut out = String::with_capacity(text.len());
-    let mut chars = text.trim_start_matches('\u{feff}').chars().peekable();
+    let mut chars = crate::json_text::without_mark(text).chars().peekable();
     let (mut depth, mut dots, mut word) = (0_usize, 0, 0);
     // The depth inside an option's list of values, and what stands for each of its commas.
     let mut list: Option<(usize, String)> = None;

@@ -34,7 +34,7 @@ pub(super) fn build(
     let session_id = match ended {
         Ok(session_id) => session_id,
         Err(error_code) => {
-            return request.answer_later(&FetchResponse { error_code, ..Default::default() });
+            return request.respond_later(&FetchResponse { error_code, ..Default::default() });
         }
     };
     let mut changed = SmallVec::<[usize; 4]>::new();

@@ -4,7 +4,7 @@ use clap::Args;
 use ringlane_client::{Client, NodeId};
 use ringlane_command::amounts::convert_settings;
 use ringlane_command::failure::Failure;
-use ringlane_command::output::{print_line, tell};
+use ringlane_command::output::{eprint_line, print_line};
 use ringlane_command::{key_value, selection};
 use ringlane_properties::{did_you_mean, nearest_name};
 use serde_json::Value;
@@ -82,7 +82,7 @@ impl Scope {
         }
         for key in self.unset.iter().filter(|key| check_known(key, settings).is_err()) {
             let hint = did_you_mean(key, settings.iter().filter_map(|row| row["name"].as_str()));
-            tell(format!("warning: there is no broker setting {key}{hint}"));
+            eprint_line(format!("warning: there is no broker setting {key}{hint}"));
         }
         Ok(())
     }
@@ -101,7 +101,7 @@ impl Scope {
         };
         target.alter(client, &self.set, &self.unset).await?;
         for key in ignored {
-            tell(format!("warning: {key} is stored, but has no effect in Ringlane"));
+            eprint_line(format!("warning: {key} is stored, but has no effect in Ringlane"));
         }
         print_line(self.altered())
     }
@@ -136,7 +136,9 @@ impl Config {
         match &own {
             Some((_, settings)) => scope.check_keys(&keys, settings)?,
             None if scope.has_changes() => {
-                tell("warning: the controller does not list its settings, so no name is checked");
+                eprint_line(
+                    "warning: the controller does not list its settings, so no name is checked",
+                );
             }
             None => {}
         }
@@ -147,7 +149,7 @@ impl Config {
         }
         let rows = target.describe(&client).await?;
         if !controller::is_complete(&rows) {
-            tell("these are the stored values, without startup values and defaults");
+            eprint_line("these are the stored values, without startup values and defaults");
         }
         scope.rows.print("name source value", shown(rows, &keys, defaults))
     }

@@ -13,7 +13,7 @@ use ringlane_client::{Client, Connection, NodeId};
 use ringlane_command::amounts::amount;
 use ringlane_command::connect::Connect;
 use ringlane_command::failure::Failure;
-use ringlane_command::output::{Table, list, print, print_line, tell};
+use ringlane_command::output::{Table, eprint_line, list, print, print_line};
 use ringlane_properties::Unit;
 use ringlane_reactor::{Instant, Queue, Reactor};
 use ringlane_wire::messages::ApiVersionsRequest;
@@ -152,7 +152,7 @@ async fn run(client: Client, args: Restart) -> Result<(), Failure> {
         }
         let node = &nodes[at];
         let left = list(&Vec::from_iter(nodes[at..].iter().map(|node| node.id)));
-        tell(format!(
+        eprint_line(format!(
             "node {}: restarting ({} of {}; left: --nodes {left})",
             node.id,
             at + 1,
@@ -167,7 +167,7 @@ async fn run(client: Client, args: Restart) -> Result<(), Failure> {
         };
         restarted.map_err(|failure| failure.and(&resume))?;
         if node.condition == Condition::Well {
-            tell(format!("node {}: back in service", node.id));
+            eprint_line(format!("node {}: back in service", node.id));
         } else if at + 1 == unwell {
             // One of them may need the others to come back.
             let ids = nodes[..unwell].iter().map(|node| node.id);
@@ -338,7 +338,7 @@ async fn restart(
     }
     let stays =
         format!("broker {id} stays in maintenance until `ringlane cluster maintenance {id} --end`");
-    tell(format!("node {id}: in maintenance; if this is interrupted, {stays}"));
+    eprint_line(format!("node {id}: in maintenance; if this is interrupted, {stays}"));
     let in_maintenance = async {
         if args.allow_outage {
             hand_over_what_can_move(client, id).await?;
@@ -505,7 +505,7 @@ async fn wait_for<T>(
         // The text of a lag changes with every measurement.
         let pause = if obstacle.is_lag { LAG_INTERVAL } else { POLL_INTERVAL };
         if text != told {
-            tell(format!("waiting: {text}"));
+            eprint_line(format!("waiting: {text}"));
             told = text;
         }
         reactor.sleep(pause).await;

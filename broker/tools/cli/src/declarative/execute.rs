@@ -4,7 +4,7 @@ use ringlane_acl::Acl;
 use ringlane_acl::matching::{self, NeverMatches};
 use ringlane_client::{Admin, Client, ConfigChange, ConfigResource, ScramUsers};
 use ringlane_command::failure::Failure;
-use ringlane_command::output::{overwrite_line, tell};
+use ringlane_command::output::{eprint_line, overwrite_line};
 
 use super::outages;
 use super::plan::Plan;
@@ -144,7 +144,7 @@ async fn alter(client: &Client, change: &TopicChange) -> Result<(), Failure> {
         let names = std::slice::from_ref(name);
         let moves = replicas::plan_factor(client, names, factor as usize, minimum).await?;
         replicas::start(client, &moves, minimum).await?;
-        tell(format!(
+        eprint_line(format!(
             "the replicas of {name} are changing; `ringlane cluster moves` shows the progress"
         ));
     }

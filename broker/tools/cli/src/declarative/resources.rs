@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ringlane_acl::{Acl, PatternType, Permission, Resource, ResourceType};
 use ringlane_command::failure::Failure;
-use ringlane_command::output::tell;
+use ringlane_command::output::eprint_line;
 use ringlane_properties::{in_unit_of_setting, months_warning};
 use ringlane_sasl::scram::Hash;
 use serde_json::Value;
@@ -202,7 +202,7 @@ impl Reader {
             };
             let text = value.as_deref().unwrap_or_default();
             if let Some(warning) = months_warning(key, text) {
-                tell(format!("ringlane: warning: {name}: {warning}"));
+                eprint_line(format!("ringlane: warning: {name}: {warning}"));
             }
             let number = in_unit_of_setting(key, text);
             let number = number.map_err(|problem| field.error(problem))?;

@@ -1,18 +1,21 @@
 //! Reads YAML documents into JSON values, and writes such values as YAML. Every scalar that is read
 //! stays text, except null: a name or a password is used as it was written.
 
-use std::collections::BTreeMap;
+use std::fmt;
+use std::iter::from_fn;
 
 use ringlane_command::failure::Failure;
-use saphyr_parser::{Event, Parser, ScalarStyle};
+use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Value};
+use serde_saphyr::{DuplicateKeyPolicy, NonFiniteFloatPolicy, Spanned};
 
-use super::{json, scalars};
+use super::scalars;
 
-const DEPTH_MAX: usize = 64;
+/// Aliases may expand to this much. A few nested ones would fill any memory.
+const NODES_MAX: usize = 8 << 20;
 
-/// How many bytes all aliases of a file may expand to. A few nested ones would fill any memory.
-const ALIASED_BYTES_MAX: usize = 16 << 20;
+const KEY_IS_NO_STRING: &str =
+    "a mapping key must be a string; expand a template before you apply it";
 
 /// One document, and its file and first line.
 pub(super) struct Document {
@@ -24,226 +27,163 @@ pub(super) struct Document {
     pub(super) repeated: Option<String>,
 }
 
-struct Reader<'a> {
+/// A value of the file. Unlike in `Value`, a key may be repeated, and a scalar keeps its spelling.
+enum Node {
+    /// A number, a boolean or null. Its span has the text.
+    Typed,
+    Text(String),
+    Sequence(Vec<Spanned<Node>>),
+    Mapping(Vec<(Spanned<Node>, Spanned<Node>)>),
+}
+
+/// The documents in `text`, which begins after `lines_before` in the file `name`.
+struct Part<'a> {
     name: &'a str,
-    events: &'a mut dyn Iterator<Item = Result<(Event<'a>, usize), Failure>>,
-    line: usize,
-    resolves: bool,
-    repeated: Option<String>,
-    anchors: BTreeMap<usize, Value>,
-    aliased_bytes: usize,
+    lines_before: u64,
+    text: &'a str,
 }
 
 /// Returns the documents of the file `name` that are not empty.
 pub(super) fn read(name: &str, text: &str) -> Result<Vec<Document>, Failure> {
-    let parts = json::as_yaml(text).unwrap_or_else(|| vec![(0, text.to_owned())]);
-    let mut documents = Vec::new();
-    for (lines_before, text) in &parts {
-        let written = read_part(name, *lines_before, text, false)?;
-        let pairs = written.into_iter().zip(read_part(name, *lines_before, text, true)?);
-        documents.extend(pairs.map(|(own, other)| Document { resolved: other.value, ..own }));
+    let (mut documents, mut lines_before) = (Vec::new(), 0);
+    for text in json_objects(text).unwrap_or_else(|| vec![text]) {
+        documents.extend(Part { name, lines_before, text }.read()?);
+        lines_before += text.matches('\n').count() as u64;
     }
     Ok(documents)
 }
 
-fn read_part(
-    name: &str,
-    lines_before: usize,
-    text: &str,
-    resolves: bool,
-) -> Result<Vec<Document>, Failure> {
-    let mut events = Parser::new_from_str(text).map(|event| match event {
-        Ok((event, span)) => Ok((event, lines_before + span.start.line())),
-        Err(error) => {
-            let line = lines_before + error.marker().line();
-            Err(format!("{name}:{line}: {}", error.info()).into())
-        }
-    });
-    let mut reader = Reader {
-        name,
-        events: &mut events,
-        line: 1,
-        resolves,
-        repeated: None,
-        anchors: BTreeMap::new(),
-        aliased_bytes: 0,
-    };
-    let mut documents = Vec::new();
-    loop {
-        match reader.next()? {
-            Event::StreamEnd => return Ok(documents),
-            Event::DocumentStart(_) => {
-                let (first, place) = (reader.next()?, format!("{name}:{}", reader.line));
-                let value = reader.node(first, 0)?;
-                let repeated = reader.repeated.take();
-                if !value.is_null() {
-                    documents.push(Document { place, value, resolved: Value::Null, repeated });
-                }
-            }
-            _ => {}
-        }
+/// Splits JSON objects that follow each other, which kubectl reads and which are not YAML.
+fn json_objects(text: &str) -> Option<Vec<&str>> {
+    let mut objects = serde_json::Deserializer::from_str(text).into_iter::<Map<_, _>>();
+    let (mut parts, mut start) = (Vec::new(), 0);
+    while objects.next().transpose().ok()?.is_some() {
+        parts.push(&text[start..objects.byte_offset()]);
+        start = objects.byte_offset();
     }
+    Some(parts)
 }
 
-impl<'a> Reader<'a> {
-    fn next(&mut self) -> Result<Event<'a>, Failure> {
-        let event;
-        (event, self.line) = self.events.next().unwrap_or(Ok((Event::StreamEnd, self.line)))?;
-        Ok(event)
-    }
-
-    fn error(&self, problem: &str) -> Failure {
-        format!("{}:{}: {problem}", self.name, self.line).into()
-    }
-
-    fn node(&mut self, first: Event<'a>, depth: usize) -> Result<Value, Failure> {
-        let (value, anchor) = match first {
-            _ if depth > DEPTH_MAX => return Err(self.error("the YAML is nested too deeply")),
-            Event::Scalar(text, style, anchor, tag) => {
-                let is_plain = style == ScalarStyle::Plain;
-                let is_typed = tag.map_or(is_plain, |tag| tag.suffix != "str");
-                let is_null = is_plain && matches!(&*text, "" | "~" | "null" | "Null" | "NULL");
-                let resolved = self.resolves.then(|| scalars::resolve(&text, is_typed)).flatten();
-                let text = resolved.unwrap_or_else(|| text.into_owned());
-                (if is_null { Value::Null } else { text.into() }, anchor)
-            }
-            Event::SequenceStart(anchor, _) => (self.sequence(depth + 1)?, anchor),
-            Event::MappingStart(anchor, _) => (self.mapping(depth + 1)?, anchor),
-            Event::Alias(anchor) => return self.alias(anchor, depth),
-            _ => return Err(self.error("a value is missing")),
+impl Part<'_> {
+    fn read(&self) -> Result<Vec<Document>, Failure> {
+        let options = serde_saphyr::options! {
+            with_snippet: false,
+            duplicate_keys: DuplicateKeyPolicy::PassThrough,
+            non_finite_float_policy: NonFiniteFloatPolicy::PassThrough,
+            budget: serde_saphyr::budget! {
+                max_nodes: NODES_MAX,
+                max_events: 2 * NODES_MAX,
+                max_documents: NODES_MAX,
+                max_aliases: NODES_MAX,
+                max_merge_keys: NODES_MAX,
+                enforce_alias_anchor_ratio: false,
+            },
         };
-        if anchor > 0 {
-            self.anchors.insert(anchor, value.clone());
-        }
-        Ok(value)
+        let nodes: Vec<Spanned<Node>> =
+            serde_saphyr::from_str_multiple_with_options(self.text, options).map_err(|error| {
+                format!("{}: {error}", self.place(error.location().map_or(1, |at| at.line())))
+            })?;
+        let document = |node: &Spanned<Node>| {
+            let mut repeated = None;
+            let value = self.value(node, false, &mut repeated)?;
+            let resolved = self.value(node, true, &mut repeated)?;
+            Ok(Document { place: self.place(node.referenced.line()), value, resolved, repeated })
+        };
+        nodes.iter().map(document).collect()
     }
 
-    fn alias(&mut self, anchor: usize, depth: usize) -> Result<Value, Failure> {
-        let value =
-            self.anchors.get(&anchor).ok_or_else(|| self.error("a YAML alias refers to itself"))?;
-        let (bytes, height) = measure(value);
-        self.aliased_bytes += bytes;
-        if self.aliased_bytes > ALIASED_BYTES_MAX || depth + height > DEPTH_MAX {
-            return Err(self.error(
-                "the YAML aliases expand beyond the size or depth limit; replace them with \
-                 their values",
-            ));
-        }
-        Ok(value.clone())
+    fn place(&self, line: u64) -> String {
+        format!("{}:{}", self.name, self.lines_before + line)
     }
 
-    fn sequence(&mut self, depth: usize) -> Result<Value, Failure> {
-        let mut items = Vec::new();
-        loop {
-            match self.next()? {
-                Event::SequenceEnd => return Ok(items.into()),
-                first => items.push(self.node(first, depth)?),
+    /// With `resolves`, numbers and booleans are in Kafka's notation. Keys stay as they were
+    /// written, so that both readings of a document have the same ones.
+    fn value(
+        &self,
+        node: &Spanned<Node>,
+        resolves: bool,
+        repeated: &mut Option<String>,
+    ) -> Result<Value, Failure> {
+        let (text, is_typed) = match &node.value {
+            Node::Text(text) => (text.as_str(), false),
+            Node::Typed => {
+                let span = node.defined.span();
+                let (at, len) = span.byte_offset().zip(span.byte_len()).unwrap_or_default();
+                (self.text[at as usize..][..len as usize].trim_matches(['"', '\'']), true)
             }
-        }
-    }
-
-    /// A key stays as it was written, so that both readings of a document have the same ones.
-    fn key(&mut self, first: Event<'a>, depth: usize) -> Result<Value, Failure> {
-        let resolves = std::mem::take(&mut self.resolves);
-        let key = self.node(first, depth);
-        self.resolves = resolves;
-        key
-    }
-
-    fn mapping(&mut self, depth: usize) -> Result<Value, Failure> {
-        let (mut fields, mut merged) = (Map::new(), Vec::new());
-        loop {
-            let key = match self.next()? {
-                Event::MappingEnd => break,
-                first => self.key(first, depth)?,
-            };
-            let Value::String(key) = key else {
-                return Err(self.error(
-                    "a mapping key must be a string; expand a template before you apply it",
-                ));
-            };
-            if fields.contains_key(&key) {
-                let error = self.error(&format!("{key} is given twice; is a --- missing?"));
-                // The second kind could hide a resource.
-                if key == "kind" {
-                    return Err(error);
+            Node::Sequence(items) => {
+                return items.iter().map(|item| self.value(item, resolves, repeated)).collect();
+            }
+            Node::Mapping(entries) => {
+                let mut fields = Map::new();
+                for (key, value) in entries {
+                    let error = |text| format!("{}: {text}", self.place(key.referenced.line()));
+                    let Value::String(key) = self.value(key, false, repeated)? else {
+                        return Err(error(KEY_IS_NO_STRING.to_owned()).into());
+                    };
+                    if fields.insert(key.clone(), self.value(value, resolves, repeated)?).is_some()
+                    {
+                        let error = error(format!("{key} is given twice; is a --- missing?"));
+                        // The second kind could hide a resource.
+                        if key == "kind" {
+                            return Err(error.into());
+                        }
+                        repeated.get_or_insert(error);
+                    }
                 }
-                self.repeated.get_or_insert(error.to_string());
+                return Ok(fields.into());
             }
-            let first = self.next()?;
-            match (key.as_str(), self.node(first, depth)?) {
-                ("<<", Value::Array(sources)) => merged.extend(sources),
-                ("<<", source) => merged.push(source),
-                (_, value) => _ = fields.insert(key, value),
-            }
+        };
+        if is_typed && matches!(text, "" | "~" | "null" | "Null" | "NULL") {
+            return Ok(Value::Null);
         }
-        for source in merged {
-            let Value::Object(source) = source else { return Err(self.error("<< takes mappings")) };
-            source.into_iter().for_each(|(key, value)| _ = fields.entry(key).or_insert(value));
-        }
-        Ok(fields.into())
+        let resolved = resolves.then(|| scalars::resolve(text, is_typed)).flatten();
+        Ok(resolved.unwrap_or_else(|| text.to_owned()).into())
     }
 }
 
-/// Returns about how much memory a value takes, and how deeply it is nested.
-fn measure(value: &Value) -> (usize, usize) {
-    let add = |(bytes, height): (usize, usize), (key, inner): (usize, &Value)| {
-        let (more, inner_height) = measure(inner);
-        (bytes + key + more, height.max(inner_height + 1))
-    };
-    let own = (size_of::<Value>() + value.as_str().map_or(0, str::len), 0);
-    match value {
-        Value::Array(items) => items.iter().map(|item| (0, item)).fold(own, add),
-        Value::Object(fields) => fields.iter().map(|(key, it)| (key.len(), it)).fold(own, add),
-        _ => own,
+impl<'de> Deserialize<'de> for Node {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(Self::Typed)
+    }
+}
+
+macro_rules! typed {
+    ($($visit:ident($($value:ty)?)),+) => {$(
+        fn $visit<E>(self $(, _: $value)?) -> Result<Self, E> {
+            Ok(Self::Typed)
+        }
+    )+};
+}
+
+impl<'de> Visitor<'de> for Node {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a YAML value")
+    }
+
+    typed!(visit_unit(), visit_bool(bool), visit_i64(i64), visit_u64(u64), visit_f64(f64));
+    typed!(visit_i128(i128), visit_u128(u128));
+
+    fn visit_str<E>(self, text: &str) -> Result<Self, E> {
+        Ok(Self::Text(text.to_owned()))
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Self, A::Error> {
+        from_fn(|| items.next_element().transpose()).collect::<Result<_, _>>().map(Self::Sequence)
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Self, A::Error> {
+        from_fn(|| entries.next_entry().transpose()).collect::<Result<_, _>>().map(Self::Mapping)
     }
 }
 
 /// Returns `value` as a document with its `---`.
 pub(super) fn write(value: &Value) -> String {
-    format!("---\n{}\n", lines(value).join("\n"))
-}
-
-fn lines(value: &Value) -> Vec<String> {
-    let is_nested = |value: &Value| match value {
-        Value::Array(items) => items.iter().any(Value::is_object),
-        Value::Object(fields) => !fields.is_empty(),
-        _ => false,
-    };
-    let mut all = Vec::new();
-    match value {
-        Value::Object(fields) if is_nested(value) => {
-            for (key, inner) in fields {
-                if is_nested(inner) {
-                    all.push(format!("{}:", scalar(key)));
-                    all.extend(lines(inner).iter().map(|line| format!("  {line}")));
-                } else {
-                    all.push(format!("{}: {}", scalar(key), lines(inner).concat()));
-                }
-            }
-        }
-        Value::Array(items) if is_nested(value) => {
-            let marked = items.iter().flat_map(|item| lines(item).into_iter().enumerate());
-            all.extend(
-                marked.map(|(at, line)| format!("{} {line}", if at == 0 { '-' } else { ' ' })),
-            );
-        }
-        Value::Array(items) => {
-            all.push(format!("[{}]", Vec::from_iter(items.iter().flat_map(lines)).join(", ")));
-        }
-        Value::String(text) => all.push(scalar(text)),
-        other => all.push(other.to_string()),
-    }
-    all
-}
-
-/// Quotes text unless every YAML reader takes it for that text.
-fn scalar(text: &str) -> String {
-    const KEYWORDS: [&str; 9] = ["null", "true", "false", "yes", "no", "on", "off", "y", "n"];
-    let is_plain = text.starts_with(|first: char| first.is_ascii_alphabetic())
-        && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-/".contains(&byte))
-        && !KEYWORDS.iter().any(|word| word.eq_ignore_ascii_case(text));
-    if is_plain { text.to_owned() } else { Value::from(text).to_string() }
+    let options =
+        serde_saphyr::ser_options! { compact_list_indent: false, prefer_block_scalars: false };
+    format!("---\n{}", serde_saphyr::to_string_with_options(value, options).expect("JSON is YAML"))
 }
 
 #[cfg(test)]

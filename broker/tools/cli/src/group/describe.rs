@@ -6,7 +6,9 @@ use ringlane_client::groups::{self, Group, GroupType, Member, Progress};
 use ringlane_command::connect::Connect;
 use ringlane_command::failure::{Failure, Named};
 use ringlane_command::hint;
-use ringlane_command::output::{Table, list, print, print_json, print_line, screen_size, tell};
+use ringlane_command::output::{
+    Table, eprint_line, list, print, print_json, print_line, screen_size,
+};
 use serde_json::json;
 
 /// Show the state of groups, and the committed offset, lag and consumer of each partition.
@@ -47,7 +49,7 @@ pub(super) async fn run(client: Client, args: Describe) -> Result<(), Failure> {
             }
             Err(error) => {
                 if let Some(earlier) = failure.replace(error) {
-                    tell(format!("ringlane: {}", hint::add(&client, earlier).await));
+                    eprint_line(format!("ringlane: {}", hint::add(&client, earlier).await));
                 }
             }
         }

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use ringlane_client::GroupOffset;
 use ringlane_command::failure::Failure;
-use ringlane_command::output::tell;
+use ringlane_command::output::eprint_line;
 use ringlane_properties::decode_text;
 use serde_json::Value;
 
@@ -58,7 +58,7 @@ fn parse(text: &str, group: &str) -> Result<Vec<GroupOffset>, String> {
     }
     if let Some((number, other)) = others.first() {
         let count = others.len();
-        tell(format!(
+        eprint_line(format!(
             "ringlane: skipped {count} rows of other groups; the first is line {number}, of the \
              group {other}"
         ));

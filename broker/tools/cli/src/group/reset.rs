@@ -9,7 +9,7 @@ use ringlane_client::{Client, GroupOffset, OffsetAt, Position};
 use ringlane_command::connect::Connect;
 use ringlane_command::failure::{Failure, Named};
 use ringlane_command::hint;
-use ringlane_command::output::{Table, print, print_json, print_line, tell};
+use ringlane_command::output::{Table, eprint_line, print, print_json, print_line};
 use ringlane_command::position::{self, IsolationLevel, Place};
 use serde_json::json;
 
@@ -88,7 +88,9 @@ pub(super) async fn reset(client: Client, args: Reset) -> Result<(), Failure> {
     if described.is_none()
         && let Some(meant) = hint::nearest(&client, Named::Group, group).await
     {
-        tell(format!("ringlane: the group {group} does not exist yet; did you mean {meant}?"));
+        eprint_line(format!(
+            "ringlane: the group {group} does not exist yet; did you mean {meant}?"
+        ));
     }
     let (kind, members) = match described {
         Some(described) => (described.kind, described.members.len()),

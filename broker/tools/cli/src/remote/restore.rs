@@ -13,7 +13,7 @@ use ringlane_client::{Client, ClientConfig, manage};
 use ringlane_command::amounts::convert_settings;
 use ringlane_command::connect::Connect;
 use ringlane_command::failure::Failure;
-use ringlane_command::output::{Table, print, print_json, tell};
+use ringlane_command::output::{Table, eprint_line, print, print_json};
 use ringlane_command::progress::in_units;
 use serde_json::json;
 
@@ -103,7 +103,7 @@ impl Restore {
         }
         for topic in &topics {
             for warning in &topic.warnings {
-                tell(format!("Warning: {}: {warning}", topic.topic));
+                eprint_line(format!("Warning: {}: {warning}", topic.topic));
             }
         }
         let printed =
@@ -138,7 +138,7 @@ impl Restore {
             if count == 0 {
                 return None;
             } else if count < least {
-                tell(format!(
+                eprint_line(format!(
                     "Waiting for the logs of {count} partitions to resume at the end of their \
                      restored records."
                 ));

@@ -5,7 +5,7 @@ use ringlane_client::route::{self, Target};
 use ringlane_client::{Admin, Client, ConfigResource, Error, OffsetAt, Position};
 use ringlane_command::connect::Connect;
 use ringlane_command::failure::Failure;
-use ringlane_command::output::tell;
+use ringlane_command::output::eprint_line;
 use ringlane_command::position::{self, IsolationLevel, Place};
 use ringlane_command::selection::{self, Topics};
 use ringlane_properties::Unit;
@@ -64,9 +64,10 @@ pub(super) async fn run(client: Client, args: DeleteRecords) -> Result<(), Failu
     let mut trims = Vec::new();
     let topics = args.topics.resolve_for_change(&client).await?;
     match args.before {
-        Place::Ago(ms) => {
-            tell(format!("ringlane: --before means {} ago", Unit::MS.describe(ms.unsigned_abs())))
-        }
+        Place::Ago(ms) => eprint_line(format!(
+            "ringlane: --before means {} ago",
+            Unit::MS.describe(ms.unsigned_abs())
+        )),
         _ => args.before.check("--before", &client, &topics).await?,
     }
     for topic in &topics {
@@ -96,7 +97,7 @@ pub(super) async fn run(client: Client, args: DeleteRecords) -> Result<(), Failu
     }
     args.rows.print("topic partition old_start new_start", rows)?;
     if args.dry_run {
-        tell("dry run: nothing was deleted");
+        eprint_line("dry run: nothing was deleted");
     }
     Ok(outcome?)
 }
@@ -127,7 +128,7 @@ async fn plan(client: &Client, topic: &str, args: &DeleteRecords) -> Result<Vec<
         (Err(error), Place::Last(count))
             if error.code() == Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED) =>
         {
-            tell(format!(
+            eprint_line(format!(
                 "ringlane: without Read permission on {topic}, -{count} counts offsets instead of \
                  records, so fewer records may be kept"
             ));

@@ -5,7 +5,7 @@ use ringlane_balancer::manual::Action;
 use ringlane_client::manage::{self, Call};
 use ringlane_client::route::{self, Target};
 use ringlane_client::{Client, Error, NodeId, ResponseFrame};
-use ringlane_command::output::tell;
+use ringlane_command::output::eprint_line;
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::alter_partition_reassignments::{
     ReassignablePartition, ReassignableTopic,
@@ -80,7 +80,7 @@ pub(super) async fn reassign(client: &Client, assignments: &[Assignment]) -> Res
         submit(client, topics.collect()).await?;
     }
     if !is_throttled {
-        tell(UNTHROTTLED);
+        eprint_line(UNTHROTTLED);
     }
     Ok(())
 }
@@ -146,6 +146,6 @@ pub(crate) async fn move_logs(
             }),
         );
     }
-    tell(UNTHROTTLED);
+    eprint_line(UNTHROTTLED);
     Ok(errors)
 }

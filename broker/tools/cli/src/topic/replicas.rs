@@ -8,7 +8,7 @@ use ringlane_client::route::{self, Target};
 use ringlane_client::{Client, Error, NodeId, PartitionInfo, cluster};
 use ringlane_command::connect::Connect;
 use ringlane_command::failure::Failure;
-use ringlane_command::output::{list, print_line, tell};
+use ringlane_command::output::{eprint_line, list, print_line};
 use ringlane_command::selection;
 use ringlane_wire::messages::DescribeLogDirsRequest;
 
@@ -65,7 +65,7 @@ pub(crate) async fn start(
     let blocked = blocked_topics(client, plan, minimum).await.unwrap_or_default();
     moves::reassign(client, plan).await?;
     for (topic, in_sync) in blocked {
-        tell(format!(
+        eprint_line(format!(
             "warning: {topic} is below its {MINIMUM_SETTING} until new replicas are in sync. \
              Producers with acks=all wait, so the copy is not throttled. To let them write \
              meanwhile, run `ringlane topic alter {topic} --set {MINIMUM_SETTING}={in_sync}`"

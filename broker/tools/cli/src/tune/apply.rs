@@ -4,7 +4,7 @@ use std::io::{self, IsTerminal};
 
 use clap::Args;
 use ringlane_command::failure::Failure;
-use ringlane_command::output::{print, prompt, tell as say};
+use ringlane_command::output::{eprint_line, print, prompt};
 use ringlane_tuning::{Applied, Outcome, Planned, Report, SAVED_FILE, apply, plan, revert};
 
 use super::scope::{HostRoot, Scope};
@@ -59,7 +59,7 @@ fn tell(applied: &[Applied], is_machine: bool) -> Result<(), Failure> {
     for applied in applied {
         if let Outcome::Failed(why) = &applied.outcome {
             failed += 1;
-            say(format!("{}: not changed: {why}", applied.planned.change.path));
+            eprint_line(format!("{}: not changed: {why}", applied.planned.change.path));
         }
     }
     let done = files(applied.len() - failed);
@@ -116,7 +116,7 @@ fn agreed(to: &str) -> Result<bool, Failure> {
     let read = io::stdin().read_line(&mut answer);
     let read = read.map_err(|error| Failure::Failed(format!("cannot read the answer: {error}")))?;
     if read == 0 {
-        say("");
+        eprint_line("");
         return Err(Failure::Usage(
             "no confirmation on standard input, so nothing was changed: pass --yes".into(),
         ));
@@ -139,7 +139,7 @@ impl Revert {
         for reverted in &reverted {
             if let Some(why) = &reverted.failed {
                 failed += 1;
-                say(format!("{}: not restored: {why}", reverted.path));
+                eprint_line(format!("{}: not restored: {why}", reverted.path));
             }
         }
         print(format!("restored {}\n", files(reverted.len() - failed)))?;

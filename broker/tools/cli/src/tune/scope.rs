@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use ringlane_command::failure::Failure;
-use ringlane_command::output::tell;
+use ringlane_command::output::eprint_line;
 use ringlane_properties::Property;
-use ringlane_tuning::{KNOBS, Machine, Report, Root, Unread};
+use ringlane_tuning::{HOST_SETTINGS, Machine, Report, Root, Unread};
 
 /// The settings and the working directory of the packaged unit.
 const PACKAGED_SETTINGS: &str = "/etc/ringlane/server.properties";
@@ -49,10 +49,10 @@ pub(super) struct Scope {
 }
 
 fn knob_name(text: &str) -> Result<String, String> {
-    if KNOBS.iter().any(|knob| knob.name == text) {
+    if HOST_SETTINGS.iter().any(|knob| knob.name == text) {
         return Ok(text.to_owned());
     }
-    let names: Vec<&str> = KNOBS.iter().map(|knob| knob.name).collect();
+    let names: Vec<&str> = HOST_SETTINGS.iter().map(|knob| knob.name).collect();
     Err(format!("there is no such setting; the settings are {}", names.join(", ")))
 }
 
@@ -69,7 +69,9 @@ impl Scope {
             Ok(content) => content,
             Err(Unread::Missing) if self.config.is_none() => Vec::new(),
             Err(Unread::Unreadable(why)) if self.config.is_none() => {
-                tell(format!("note: {file}: {why}; name the directories of log.dirs with --data"));
+                eprint_line(format!(
+                    "note: {file}: {why}; name the directories of log.dirs with --data"
+                ));
                 Vec::new()
             }
             Err(Unread::Missing) => {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use ringlane_client::webhooks::{BrokerDeliveries, Deliveries, DescribeDeliveries};
 use ringlane_client::{Client, NodeId, cluster, manage};
-use ringlane_command::output::{list, tell};
+use ringlane_command::output::{eprint_line, list};
 use ringlane_reactor::Queue;
 
 /// The command's own result does not depend on the survey, so a broker that hangs is left out.
@@ -58,7 +58,7 @@ impl Survey {
 
     pub(super) fn warn_if_unserved(&self) {
         if !self.responses.is_empty() && self.silent.is_empty() && self.url().is_none() {
-            tell(
+            eprint_line(
                 "ringlane: no broker serves endpoints yet; restart the brokers with \
                  ringlane.webhook.listener, such as :8090, or with ringlane.rest.listener",
             );
@@ -68,7 +68,7 @@ impl Survey {
     pub(super) fn warn_if_partial(&self) {
         if !self.silent.is_empty() {
             let brokers = list(&self.silent);
-            tell(format!(
+            eprint_line(format!(
                 "ringlane: the counts exclude these brokers, which did not report any: \
                  {brokers}"
             ));

@@ -9,7 +9,7 @@ use ringlane_reactor::Reactor;
 use ringlane_registry::client::{Client, Error};
 
 use crate::connect::{Connect, DEFAULT_BOOTSTRAP};
-use crate::output::tell;
+use crate::output::eprint_line;
 use crate::profiles::{self, BOOTSTRAP_KEY};
 
 const REMEDY: &str = "pass --registry, or set schema.registry.url in the client properties";
@@ -45,7 +45,7 @@ async fn check(
     let Some(theirs) = cluster_of(registry).await? else {
         // The two default addresses belong together.
         if !connect.has_any_of(DEFAULT_BOOTSTRAP) {
-            tell(format!(
+            eprint_line(format!(
                 "ringlane: warning: using the default schema registry at {url}, which does not say \
                  which cluster it belongs to; to choose one, {REMEDY}"
             ));
@@ -97,7 +97,7 @@ pub(super) fn warn_of_mixture(connect: &Connect, properties: &Properties, is_fro
         }
         _ => return,
     };
-    tell(format!(
+    eprint_line(format!(
         "ringlane: warning: using the schema registry of {mixture}; pass --registry to choose one"
     ));
 }

@@ -8,7 +8,7 @@ use clap::ValueEnum;
 use ringlane_batch::Record;
 use ringlane_client::Fetched;
 use ringlane_command::failure::Failure;
-use ringlane_command::output::tell;
+use ringlane_command::output::eprint_line;
 use ringlane_reactor::Reactor;
 use ringlane_registry::cache::{Cached, SchemaCache};
 use ringlane_registry::client::Client;
@@ -70,7 +70,9 @@ pub(super) fn hint_at_option(fetched: &Fetched) -> bool {
     });
     if has_schema {
         let topic = &fetched.topic;
-        tell(format!("ringlane: values of {topic} seem to have a schema; --decode prints JSON"));
+        eprint_line(format!(
+            "ringlane: values of {topic} seem to have a schema; --decode prints JSON"
+        ));
     }
     has_schema
 }
@@ -157,14 +159,14 @@ impl Decoder {
     fn warn(&mut self, warning: &str) {
         self.failures += 1;
         if self.failures <= WARNINGS_MAX {
-            tell(format!("ringlane: {warning}"));
+            eprint_line(format!("ringlane: {warning}"));
         }
     }
 
     /// Counts the failures that had no warning of their own.
     pub(super) fn finish(&self) {
         if self.failures > WARNINGS_MAX {
-            tell(format!("ringlane: {} keys and values were not decoded", self.failures));
+            eprint_line(format!("ringlane: {} keys and values were not decoded", self.failures));
         }
     }
 }

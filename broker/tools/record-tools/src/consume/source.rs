@@ -9,7 +9,7 @@ use ringlane_client::{
     OffsetAt, OffsetReset, Position,
 };
 use ringlane_command::failure::Failure;
-use ringlane_command::output::tell;
+use ringlane_command::output::eprint_line;
 use ringlane_command::position::Place;
 use ringlane_reactor::Instant;
 
@@ -122,7 +122,7 @@ async fn lower_starts(
     // An offset that no partition has reached is probably a mistake, so nothing waits for it.
     if short.len() == starts.len() {
         if !args.quiet {
-            tell(format!("ringlane: no partition has reached offset {from}"));
+            eprint_line(format!("ringlane: no partition has reached offset {from}"));
         }
         return Ok(Offsets::new());
     }
@@ -219,7 +219,7 @@ impl Source {
                 Reader::Member(member) => member.take_resets(),
             };
             for reset in resets {
-                tell(format!("ringlane: {reset}"));
+                eprint_line(format!("ringlane: {reset}"));
                 // The new position may be before the end again.
                 if let Reader::Alone(consumer) = &mut self.reader {
                     consumer.resume(&reset.topic, reset.partition)?;
@@ -229,7 +229,9 @@ impl Source {
                 Some(fetched) if !self.pause_after_end(&fetched)? => return Ok(Some(fetched)),
                 // A poll returns without records only after the member has joined.
                 None if self.ends.is_some() && self.positions().is_empty() => {
-                    tell("ringlane: all partitions are assigned to other members of the group");
+                    eprint_line(
+                        "ringlane: all partitions are assigned to other members of the group",
+                    );
                     return Ok(None);
                 }
                 _ if reactor.now() < stalls_at => {}
@@ -259,7 +261,7 @@ impl Source {
                 let OffsetAt { partition, offset, .. } = latest;
                 let end = ends.get_mut(&(topic.clone(), partition));
                 if let Some(end) = end.filter(|end| offset < **end) {
-                    tell(format!(
+                    eprint_line(format!(
                         "ringlane: {topic}-{partition} was truncated, and now ends at offset \
                          {offset} instead of {end}"
                     ));

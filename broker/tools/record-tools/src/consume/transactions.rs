@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use ringlane_client::{Client, Error, OffsetAt};
 use ringlane_command::failure::Failure;
-use ringlane_command::output::tell;
+use ringlane_command::output::eprint_line;
 use ringlane_reactor::Instant;
 
 /// An offset for each topic and partition.
@@ -68,7 +68,9 @@ impl Wait {
             )));
         }
         if std::mem::take(&mut self.should_tell) {
-            tell(format!("ringlane: waiting for {open}, which holds back the later records"));
+            eprint_line(format!(
+                "ringlane: waiting for {open}, which holds back the later records"
+            ));
         }
         Ok(())
     }

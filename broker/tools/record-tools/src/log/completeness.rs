@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use ringlane_batch::PartitionIndex;
-use ringlane_command::output::tell;
+use ringlane_command::output::eprint_line;
 use ringlane_controller::{
     BrokerId, ClusterImage, DIRECTORY_NAME, MetadataLevel, metadata_on_disk,
 };
@@ -46,7 +46,7 @@ pub(super) async fn missing(
                 }
             }
         }
-        None if sentences.is_empty() && !found.is_empty() => tell(format!(
+        None if sentences.is_empty() && !found.is_empty() => eprint_line(format!(
             "ringlane: cannot check for missing logs without {DIRECTORY_NAME}; specify all of the \
              node's directories together"
         )),
@@ -57,7 +57,7 @@ pub(super) async fn missing(
         sentences
             .push(format!("{absent} of the node's log directories are missing from the arguments"));
     } else if absent > 0 {
-        tell(format!(
+        eprint_line(format!(
             "ringlane: the node has {absent} more log directories; specify all of them together \
              to find every missing log"
         ));

@@ -10,7 +10,7 @@ use std::ops::Range;
 
 use ringlane_batch::{BatchView, Offset};
 use ringlane_command::failure::Failure;
-use ringlane_command::output::{print_records, tell};
+use ringlane_command::output::{eprint_line, print_records};
 use ringlane_reactor::{Disk, Reactor};
 use ringlane_storage::inspect::{PartitionPath, Stored, StoredBatches};
 pub(super) use selection::Selection;
@@ -89,12 +89,12 @@ impl Tally {
 impl Export<'_> {
     fn fault(&mut self, what: &str) {
         self.fault_count += 1;
-        tell(format!("ringlane: {what}"));
+        eprint_line(format!("ringlane: {what}"));
     }
 
     fn doubt(&mut self, what: &str) {
         self.doubt_count += 1;
-        tell(format!("ringlane: {what}"));
+        eprint_line(format!("ringlane: {what}"));
     }
 
     /// Prints the records of a partition.
@@ -146,7 +146,7 @@ impl Export<'_> {
         }
         self.flush()?;
         tally.exclude(batches.end()..UNBOUNDED);
-        tell(format!("{name}: {}", tally.sentence()));
+        eprint_line(format!("{name}: {}", tally.sentence()));
         // A commit is acknowledged before its markers are written.
         let open = uncommitted.and_then(|it| it.first_open()).filter(|at| *at < batches.end());
         if let Some(offset) = open {

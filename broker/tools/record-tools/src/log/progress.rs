@@ -5,7 +5,7 @@ use std::io::{self, IsTerminal};
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_command::output::{overwrite_line, tell};
+use ringlane_command::output::{eprint_line, overwrite_line};
 use ringlane_reactor::{Queue, Reactor, Task};
 
 /// Nothing is told before.
@@ -35,7 +35,7 @@ impl Progress {
                     tells.set(true);
                     overwrite_line(&text);
                 } else {
-                    tell(text);
+                    eprint_line(text);
                 }
                 own.sleep(if is_terminal { INTERVAL } else { INTERVAL_IN_FILE }).await;
             }

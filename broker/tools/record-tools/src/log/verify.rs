@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use ringlane_command::connect::run_on_shard;
 use ringlane_command::failure::Failure;
-use ringlane_command::output::{Table, print, print_line, tell};
+use ringlane_command::output::{Table, eprint_line, print, print_line};
 use ringlane_reactor::Reactor;
 use ringlane_storage::inspect::{
     FileKind, LogReport, PartitionPath, Problem, Remedy, Target, verify_log,
@@ -107,7 +107,7 @@ impl Verify {
         let disk = reactor.disk();
         let Some((dir, all)) = data_directory(reactor, dir).await? else {
             let dir = dir.display();
-            tell(format!(
+            eprint_line(format!(
                 "ringlane: {dir} is not inside a data directory: without the checkpoint and the \
                  journal, it is unknown what was synced, so damage at the end of the last segment \
                  is treated as an incomplete write from a crash"
@@ -130,7 +130,7 @@ impl Verify {
             Err(error) => {
                 // Another product's logs can be looked at all the same.
                 output.count += u64::from(!matches!(error, StorageError::Foreign { .. }));
-                tell(format!("ringlane: {error}"));
+                eprint_line(format!("ringlane: {error}"));
                 Ok(None)
             }
         }
@@ -232,10 +232,10 @@ impl Output {
             print(self.table.text())?;
             self.sentences.iter().try_for_each(print_line)?;
         }
-        self.missing.iter().for_each(|sentence| tell(format!("ringlane: {sentence}")));
+        self.missing.iter().for_each(|sentence| eprint_line(format!("ringlane: {sentence}")));
         let dirs = Vec::from_iter(dirs.iter().map(|dir| dir.display().to_string())).join(", ");
         if self.count == 0 && self.harmless > 0 {
-            tell(format!(
+            eprint_line(format!(
                 "ringlane: {dirs}: no record is lost, and the broker repairs the listed problems \
                  at startup"
             ));

@@ -4,7 +4,7 @@ use ringlane_client::Client;
 use ringlane_client::route::{self, Target};
 use ringlane_command::failure::Named;
 use ringlane_command::hint;
-use ringlane_command::output::tell;
+use ringlane_command::output::eprint_line;
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::MetadataRequest;
 use ringlane_wire::messages::metadata::MetadataRequestTopic;
@@ -38,7 +38,7 @@ impl Missing {
         let noun = if count == 1 { "partition" } else { "partitions" };
         let (name, hint) = (&self.name, self.hint());
         let gap = if hint.is_empty() { "" } else { "; " };
-        tell(format!("created the topic {name} with {count} {noun}{gap}{hint}"));
+        eprint_line(format!("created the topic {name} with {count} {noun}{gap}{hint}"));
         true
     }
 

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use ringlane_command::failure::Failure;
 use ringlane_command::input;
-use ringlane_command::output::tell;
+use ringlane_command::output::eprint_line;
 use ringlane_properties::decode_text;
 use ringlane_reactor::Reactor;
 
@@ -91,7 +91,7 @@ fn files_in(directory: &Path) -> io::Result<Vec<PathBuf>> {
             Ok(_) => "a pipe, a socket or a device; pass it to --file directly to read it",
             Err(error) => return Err(error),
         };
-        tell(format!("ringlane: left out {}: {why}", path.display()));
+        eprint_line(format!("ringlane: left out {}: {why}", path.display()));
     }
     found.sort();
     Ok(found)

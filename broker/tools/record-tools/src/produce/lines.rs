@@ -6,7 +6,7 @@ use ringlane_batch::Header;
 use ringlane_client::ProducerRecord;
 use ringlane_command::failure::Failure;
 use ringlane_command::input::{TYPED_LINE_BYTES_MAX, cut_line};
-use ringlane_command::output::tell;
+use ringlane_command::output::eprint_line;
 use ringlane_reactor::Reactor;
 
 use super::Sink;
@@ -61,7 +61,7 @@ pub(super) async fn produce(
             put(sink, line, form, number).await?;
             if !has_warned && let Some(what) = splitter.kept() {
                 has_warned = true;
-                tell(format!(
+                eprint_line(format!(
                     "ringlane: line {number} {what}, and is stored unchanged; pass --text if the \
                      input is text, or --binary if it is not"
                 ));

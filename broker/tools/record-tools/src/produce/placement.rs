@@ -5,7 +5,7 @@ use std::cell::{Cell, OnceCell};
 use clap::ValueEnum;
 use ringlane_client::keys::{KeySample, Partitioner};
 use ringlane_client::{Client, Error, ProducerRecord};
-use ringlane_command::output::tell;
+use ringlane_command::output::eprint_line;
 
 #[derive(Clone, Copy, ValueEnum)]
 pub(super) enum PartitionerArg {
@@ -87,7 +87,7 @@ impl Placement {
             _ => "see --partition and --partitioner".to_owned(),
         };
         let what = if self.only_deletes { "tombstone" } else { "record" };
-        tell(format!(
+        eprint_line(format!(
             "warning: the {what} for the key {:.80} goes to partition {partition}, but {doubt}; \
              {remedy}",
             key.escape_ascii().to_string()

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::member::Member;
-use crate::raft::rpc::message::Greeting;
+use crate::raft::rpc::message::Handshake;
 use crate::raft::rpc::trailer::{MemberStatus, Status};
 
 fn starting(node: i32, cluster: u64, voters: &[i32]) -> Report {
@@ -11,7 +11,7 @@ fn starting(node: i32, cluster: u64, voters: &[i32]) -> Report {
     let (members, is_growing) = (voters.iter().map(voter).collect(), voters == [node]);
     let member = Member { node, ..Member::default() };
     Report {
-        greeting: Greeting { id: id(node), member, is_in_cluster: true, active: None },
+        greeting: Handshake { id: id(node), member, is_in_cluster: true, active: None },
         cluster_id: cluster.to_string(),
         generation: Some(0),
         status: Status { members, is_growing, ..Status::default() },

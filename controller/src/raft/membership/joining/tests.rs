@@ -2,9 +2,9 @@
 
 use super::*;
 
-fn greeting(node: i32, is_in_cluster: bool) -> Greeting {
+fn greeting(node: i32, is_in_cluster: bool) -> Handshake {
     let member = Member { node, ..Member::default() };
-    Greeting { id: 1000 + node as u64, member, is_in_cluster, active: None }
+    Handshake { id: 1000 + node as u64, member, is_in_cluster, active: None }
 }
 
 fn founders(step: Step) -> Vec<i32> {

@@ -216,7 +216,7 @@ impl Simulation {
     }
 
     /// The device fails on which `directory` of `host` lies: from now on everything in there is EIO, until
-    /// [`Simulation::mend_directories`].
+    /// [`Simulation::repair_directories`].
     ///
     /// # Errors
     /// `NotFound`.
@@ -239,7 +239,7 @@ impl Simulation {
     }
 
     /// The file or directory `path` of `host` may not be changed from now on (`chattr +i`): EPERM, until
-    /// [`Simulation::mend_directories`].
+    /// [`Simulation::repair_directories`].
     ///
     /// # Errors
     /// `NotFound`.
@@ -263,7 +263,7 @@ impl Simulation {
     }
 
     /// All devices of `host` work again, and everything may be changed.
-    pub fn mend_directories(&mut self, host: HostId) {
+    pub fn repair_directories(&mut self, host: HostId) {
         self.world.with_host(host, |host| host.disk.mend());
     }
 

@@ -57,7 +57,7 @@ fn events_wait_for_a_failed_disk_and_a_startup_does_not() {
     let host = brokers.member(1).host;
     brokers.simulation.fail_directory(host, "/audit").unwrap();
     protect(&mut brokers, "orders".into());
-    brokers.simulation.mend_directories(host);
+    brokers.simulation.repair_directories(host);
     brokers.client_of(1, async |mut client| client.fetch("orders", 0, 0, 0).await).unwrap_err();
     brokers.stop([1]);
     assert_eq!(values(&read(&brokers, ""), "event"), ["start", "change", "denied", "stop"]);

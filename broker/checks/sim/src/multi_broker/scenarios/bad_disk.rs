@@ -185,7 +185,7 @@ fn a_log_that_failed_with_an_io_error_is_replicated_again() {
         let active = format!("{data}/{TOPIC}-0/{:020}.log", 6);
         brokers.simulation.seal(host, active).expect("it is there");
         put_large(&mut brokers, 3);
-        brokers.simulation.mend_directories(host);
+        brokers.simulation.repair_directories(host);
         brokers.simulation.run_for(A_WHILE);
         assert_eq!(all(&mut brokers).len(), 10, "seed {seed}");
         assert_equal_replicas(brokers);

@@ -142,7 +142,7 @@ fn its_directory_is_restored_while_another_is_offline() {
         let (host, second) = (brokers.member(node).host, brokers.member(node).second());
         brokers.simulation.fail_directory(host, second).expect("it is there");
         run_briefly(brokers, node);
-        brokers.simulation.mend_directories(host);
+        brokers.simulation.repair_directories(host);
     });
 }
 
@@ -232,7 +232,7 @@ fn no_log_is_set_aside_when_a_directory_returns_beside_a_restored_one() {
     put_large(&mut brokers, 1);
     brokers.stop([follower]);
     brokers.stop([leader]);
-    brokers.simulation.mend_directories(host);
+    brokers.simulation.repair_directories(host);
     brokers.boot(leader);
     brokers.simulation.run_for(SETTLE);
     let files = Backup::take(&brokers, leader).0;

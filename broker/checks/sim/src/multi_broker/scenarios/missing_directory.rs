@@ -132,7 +132,7 @@ fn a_disk_is_mounted_over_an_unreplicated_log_that_was_offline() {
     let (host, second) = (brokers.member(leader).host, brokers.member(leader).second());
     brokers.simulation.fail_directory(host, second).expect("it is there");
     run_briefly(&mut brokers, leader);
-    brokers.simulation.mend_directories(host);
+    brokers.simulation.repair_directories(host);
     disk.restore_part(&mut brokers, leader, SECOND);
     assert_unavailable(&mut brokers, leader);
 }
@@ -183,7 +183,7 @@ fn an_unreplicated_log_returns_after_its_disk_has_failed_and_was_unmounted() {
     let (host, second) = (brokers.member(leader).host, brokers.member(leader).second());
     brokers.simulation.fail_directory(host, second).expect("it is there");
     run_briefly(&mut brokers, leader);
-    brokers.simulation.mend_directories(host);
+    brokers.simulation.repair_directories(host);
     let disk = unmount(&mut brokers, leader);
     run_briefly(&mut brokers, leader);
     disk.restore_part(&mut brokers, leader, SECOND);
@@ -244,7 +244,7 @@ fn a_failed_disk_returns_while_the_one_that_took_over_its_log_fails() {
     brokers.stop([follower]);
     put_large(&mut brokers, 1);
     brokers.stop([leader]);
-    brokers.simulation.mend_directories(host);
+    brokers.simulation.repair_directories(host);
     brokers.simulation.fail_directory(host, third).expect("it is there");
     assert_unavailable(&mut brokers, leader);
 }

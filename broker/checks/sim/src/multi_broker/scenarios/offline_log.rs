@@ -23,7 +23,7 @@ fn with_offline_log() -> (Brokers, String) {
     brokers.simulation.write_file(host, format!("{log}/left.tmp"), b"").expect("a good disk");
     brokers.simulation.seal(host, &log).expect("it is there");
     brokers.start();
-    brokers.simulation.mend_directories(host);
+    brokers.simulation.repair_directories(host);
     (brokers, log)
 }
 

@@ -13,7 +13,7 @@ use ringlane_batch::PartitionIndex;
 use ringlane_client::log_dirs::{self, LogDir};
 use ringlane_client::{Client, Error, NodeId, balance, cluster, manage};
 use ringlane_command::failure::Failure;
-use ringlane_command::output::tell;
+use ringlane_command::output::eprint_line;
 use ringlane_controller::DIRECTORY_NAME;
 use ringlane_storage::can_have_copy;
 use ringlane_wire::ErrorCode;
@@ -58,7 +58,7 @@ pub(super) async fn rebalance(
         return report.print(how.json, &summary);
     }
     if !report.moves.is_empty() && throttle.map_or(report.is_paused(), |rate| rate == 0) {
-        tell("the throttle is 0, so the moves are paused; raise it with --throttle");
+        eprint_line("the throttle is 0, so the moves are paused; raise it with --throttle");
     }
     let mut done = Vec::new();
     for _ in 0..PLANS_MAX {

@@ -9,7 +9,7 @@ use ringlane_client::balance::{
     self, Blocked, BrokerState, BrokerStatus, Change, Move, Reason, Status,
 };
 use ringlane_command::failure::Failure;
-use ringlane_command::output::{overwrite_line, print, print_json, tell};
+use ringlane_command::output::{eprint_line, overwrite_line, print, print_json};
 use ringlane_reactor::Instant;
 use serde_json::json;
 
@@ -237,12 +237,12 @@ impl Progress {
             .first()
             .map(|it| format!("some partitions still depend on broker {}", it.broker));
         let before = std::mem::replace(&mut self.obstacles, stuck.chain(blocked).collect());
-        self.obstacles.difference(&before).for_each(tell);
+        self.obstacles.difference(&before).for_each(eprint_line);
         if io::stderr().is_terminal() {
             overwrite_line(&text::progress(status));
         } else if now >= *self.next_line.get_or_insert(now + LINE_INTERVAL) {
             self.next_line = None;
-            tell(text::progress(status));
+            eprint_line(text::progress(status));
         }
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use ringlane_client::remote::{PollRestore, Restore, RestoreProgress, Restored};
 use ringlane_client::{Client, Error, manage};
 use ringlane_command::failure::Failure;
-use ringlane_command::output::tell;
+use ringlane_command::output::eprint_line;
 use ringlane_reactor::Instant;
 use ringlane_wire::ErrorCode;
 
@@ -103,5 +103,8 @@ fn report(template: &Restore, done: usize, total: usize, running: &VecDeque<Runn
         (name, (read, found)) => format!("{name}: {read} of {found} partitions read"),
     });
     let verb = if template.dry_run { "Checking" } else { "Restoring" };
-    tell(format!("{verb}: {done} of {total} topics done; {}", Vec::from_iter(topics).join("; ")));
+    eprint_line(format!(
+        "{verb}: {done} of {total} topics done; {}",
+        Vec::from_iter(topics).join("; ")
+    ));
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use ringlane_client::remote::{PollTakeOver, TakeOverReport};
 use ringlane_client::{Client, manage};
 use ringlane_command::failure::Failure;
-use ringlane_command::output::tell;
+use ringlane_command::output::eprint_line;
 use ringlane_wire::ErrorCode;
 
 const FIRST_REPORT: Duration = Duration::from_secs(2);
@@ -29,11 +29,14 @@ pub(super) async fn run(client: &Client, call: &PollTakeOver) -> Result<TakeOver
              Remove the causes, name only the topics that you want, or add --accept-gaps.",
         ));
     }
-    gaps.iter().for_each(|gap| tell(format!("Warning: {gap}")));
+    gaps.iter().for_each(|gap| eprint_line(format!("Warning: {gap}")));
     let prefix = if report.is_taken { "Topic" } else { "After the takeover, topic" };
-    report.changes.iter().for_each(|(topic, change)| tell(format!("{prefix} {topic}: {change}.")));
+    report
+        .changes
+        .iter()
+        .for_each(|(topic, change)| eprint_line(format!("{prefix} {topic}: {change}.")));
     if report.is_taken {
-        tell("This cluster owns the remote store.");
+        eprint_line("This cluster owns the remote store.");
     }
     Ok(report)
 }
@@ -52,7 +55,10 @@ async fn poll(client: &Client, call: &PollTakeOver) -> Result<TakeOverReport, Fa
         if let Some(report) = polled.report {
             return Ok(report);
         } else if client.reactor().now() >= next_report {
-            tell(format!("Checking: {} of {} topics done", polled.topics_done, polled.topics));
+            eprint_line(format!(
+                "Checking: {} of {} topics done",
+                polled.topics_done, polled.topics
+            ));
             next_report = client.reactor().now() + REPORT_INTERVAL;
         }
     }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use ringlane_batch::{Offset, PartitionIndex, TopicId};
 use ringlane_command::failure::Failure;
-use ringlane_command::output::{list, tell};
+use ringlane_command::output::{eprint_line, list};
 use ringlane_controller::{
     BrokerId, ClusterImage, DIRECTORY_NAME, Partition, RecordKind, Topic, metadata_on_disk,
 };
@@ -175,7 +175,7 @@ impl Selection<'_> {
         }
         let mut choice = choices.pop().ok_or_else(|| self.nothing(true))?;
         if choice.is_deleted_topic {
-            tell(format!("{name}: {}", choice.description));
+            eprint_line(format!("{name}: {}", choice.description));
         }
         choice.sources.sort_by_key(|source| source.partition.partition);
         Ok(choice)
@@ -222,7 +222,7 @@ async fn read_image(disk: &Disk, holder: &Path, attempts: usize) -> Option<Clust
             break;
         }
     }
-    Some(read.inspect_err(|error| tell(format!("ringlane: {error}"))).ok()??.latest)
+    Some(read.inspect_err(|error| eprint_line(format!("ringlane: {error}"))).ok()??.latest)
 }
 
 fn head(image: &ClusterImage, id: TopicId, index: PartitionIndex) -> Option<Head> {
@@ -336,7 +336,7 @@ impl<'a> Directory<'a> {
             let Range { start, end } = source.offsets;
             if Offset::ZERO < start && if removed { start < end } else { may_lack_uploads } {
                 let topic = &source.partition.topic;
-                tell(format!(
+                eprint_line(format!(
                     "ringlane: {topic}-{index}: the offsets before {start} have left the disk"
                 ));
             }

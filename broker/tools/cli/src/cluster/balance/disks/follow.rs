@@ -6,7 +6,7 @@ use std::io::{self, IsTerminal};
 use ringlane_client::log_dirs::{self, LogDir};
 use ringlane_client::{Client, NodeId};
 use ringlane_command::failure::Failure;
-use ringlane_command::output::{overwrite_line, tell};
+use ringlane_command::output::{eprint_line, overwrite_line};
 
 use super::report::Move;
 use crate::cluster::balance::watch::{LINE_INTERVAL, PATIENCE, POLL_INTERVAL};
@@ -81,7 +81,7 @@ pub(super) async fn until_done(
             overwrite_line(&line);
         } else if now >= line_at + LINE_INTERVAL {
             line_at = now;
-            tell(line);
+            eprint_line(line);
         }
         reactor.sleep(POLL_INTERVAL).await;
     }

@@ -105,8 +105,7 @@ pub(super) fn start(
             ApiKey::Metadata => PARTITION_BYTES * request.shard.image.borrow().partition_count(),
             _ => RESPONSE_BYTES,
         };
-        request.held.account().wait_for_sends(&own).await;
-        let memory = request.held.account().take(bytes);
+        let memory = request.held.for_response(bytes, bytes).await;
         let polls = Rc::new(Cell::new(0_u64));
         // It queues behind this task, so it sees a poll if this task was ready.
         let (clock, seen) = (own.clone(), polls.clone());

@@ -210,6 +210,13 @@ impl Request {
         std::mem::take(&mut self.frame).into()
     }
 
+    /// Frees the frame of a request that may wait for other clients, who need that memory to
+    /// proceed. What was shared of it counts as its owner's state. Nothing can be decoded any more.
+    fn release_frame(&mut self) {
+        (self.frame, self.body_start) = (Bytes::new(), 0);
+        self.held.set(0);
+    }
+
     /// The frame of the answer.
     fn encode(&self, response: &impl Message) -> Result<ResponseAction, ProtocolError> {
         let (version, id) = (self.version, self.correlation_id);

@@ -2,7 +2,7 @@
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::net::SocketAddr;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 
 use ringlane_acl::{Operation, Principal};
 use ringlane_batch::TopicId;
@@ -15,6 +15,7 @@ use super::records::produce::Produce;
 use crate::load::ClientSlot;
 use crate::partition::PartitionKey;
 use crate::security::{Proof, Session};
+use crate::shard::clients::activity::Activity;
 use crate::shard::{DetachedSession, Shard};
 
 /// A consumer at the tail reads from memory, or a few batches from a file.
@@ -51,6 +52,8 @@ pub(crate) struct Peer {
     pub(super) share_sessions: OnceCell<(u64, OneshotSender<()>)>,
     /// Closes the connection of a producer that stalls after AddOffsetsToTxn.
     pub(super) stall_timer: RefCell<Option<Task<()>>>,
+    /// Of its connection on this shard.
+    pub(crate) activity: RefCell<Weak<Activity>>,
     pub(crate) affinity: Affinity,
     pub(crate) ending: Ending,
     /// The client id of its last request.
@@ -205,6 +208,7 @@ impl Peer {
             software: RefCell::default(),
             share_sessions: OnceCell::new(),
             stall_timer: RefCell::default(),
+            activity: RefCell::default(),
             affinity: Affinity::default(),
             ending: Ending::default(),
             client_id: RefCell::default(),

@@ -7,7 +7,7 @@ use ringlane_reactor::race;
 
 use super::Connection;
 use crate::apis::Stage;
-use crate::shard::memory::FirstResponse;
+use crate::shard::clients::activity::FirstResponse;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -34,10 +34,11 @@ const HALF_CLOSED_IDLE_MAX: Duration = Duration::from_secs(30);
 /// Returns when a client that has ended its side has all its responses. Only a failed write shows
 /// that it is gone instead, so the wait is bounded, and its memory counts as left behind meanwhile.
 pub(super) async fn finish_responses(connection: &Connection) {
-    let Connection { shard, account, peer, .. } = connection;
+    let Connection { shard, account, activity, peer, .. } = connection;
     let reactor = &shard.reactor;
-    account.end_requests();
-    account.progressed(reactor.now());
+    account.leave();
+    activity.stop_receiving();
+    activity.progressed(reactor.now());
     peer.ending.advance(Stage::HalfClosed);
     let sent = async {
         while connection.idle_writer.borrow().is_none() {
@@ -47,7 +48,7 @@ pub(super) async fn finish_responses(connection: &Connection) {
     let timed_out = async {
         reactor.sleep(HALF_CLOSED_FETCH_WAIT).await;
         peer.ending.advance(Stage::Overdue);
-        let deadline = || account.progressed_at() + HALF_CLOSED_IDLE_MAX;
+        let deadline = || activity.progressed_at() + HALF_CLOSED_IDLE_MAX;
         while reactor.now() < deadline() {
             reactor.sleep_until(deadline()).await;
         }
@@ -57,7 +58,7 @@ pub(super) async fn finish_responses(connection: &Connection) {
 
 /// Waits briefly for the response to the connection's first request, if that has begun.
 pub(super) async fn finish_first_request(connection: &Connection) {
-    let (reactor, first) = (&connection.shard.reactor, &connection.account.first_response);
+    let (reactor, first) = (&connection.shard.reactor, &connection.activity.first_response);
     let deadline = reactor.now() + URGENT_MAX;
     while matches!(first.get(), FirstResponse::Owed | FirstResponse::Sending)
         && reactor.now() < deadline
@@ -99,14 +100,14 @@ pub(super) async fn finish_produces(connection: &Connection, is_urgent: bool) {
 }
 
 fn owes_response(connection: &Connection) -> bool {
-    connection.account.produces.get() > 0 || connection.produced_at.get().is_some()
+    connection.activity.produces.get() > 0 || connection.produced_at.get().is_some()
 }
 
 async fn deliver(connection: &Connection) {
     let reactor = &connection.shard.reactor;
     let (mut unread, mut produced_last) = (Duration::ZERO, None);
     while unread < UNREAD_MAX {
-        let is_sending = connection.account.is_sending()
+        let is_sending = connection.activity.is_sending()
             || connection.stream.unacknowledged_bytes().is_ok_and(|bytes| bytes > 0);
         if !is_sending && !owes_response(connection) {
             return reactor.sleep(LINGER).await;

@@ -23,6 +23,7 @@ use super::{Connection, first_inbound, serve_everywhere};
 use crate::apis::{Peer, ResponseAction, Started};
 use crate::peers::authorize_node;
 use crate::security::Session;
+use crate::shard::memory::Pool;
 use crate::shard::{ConnectionPermit, NODE_CLIENT_ID, Shard};
 
 /// The name of a Manage call that only a connection's first request can make. An older release
@@ -130,6 +131,6 @@ pub(super) async fn accept(
     let parts = encode_response(0, correlation_id, &response).map_err(io::Error::other)?;
     let started = Started::Done(ResponseAction::Send(parts.into_iter().map(Part::from).collect()));
     let measured = shard.metrics.begin(&[], shard.reactor.now());
-    connection.push(started, measured, None, Rc::new(connection.account.take(0)));
+    connection.push(started, measured, None, Rc::new(connection.account.take(Pool::Requests, 0)));
     Ok(())
 }

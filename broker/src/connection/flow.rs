@@ -41,7 +41,7 @@ impl Connection {
     pub(super) async fn hold_back(&self) {
         let (shard, began) = (&self.shard, self.shard.reactor.coarse_now());
         let lacks_memory = shard.clients.memory.is_half_full();
-        self.account.stop_receiving();
+        self.activity.stop_receiving();
         while self.is_held_back() {
             self.popped.notified().await;
         }

@@ -177,7 +177,7 @@ impl Ticket {
         let (shard, id) = (&self.shard, self.id());
         self.state.set(State::Free);
         if self.needs_node {
-            return Err(LimitReached::Descriptors);
+            return Err(shard.clients.connections.max(shard).1);
         }
         let is_for_nodes = |name: &str| shard.config.is_reserved_for_nodes(name);
         let has_rate = connections::limit(&shard.image.current(), self.address).is_some();
@@ -323,7 +323,9 @@ pub(crate) async fn check_address_rate(
 pub(crate) fn report(shard: &Shard, peer: SocketAddr, refusal: &LimitReached) {
     match refusal {
         LimitReached::AddressRate(_) => return debug!(%peer, "connection closed: {refusal}"),
-        LimitReached::Descriptors => shard.clients.connections.log_refusal(shard.reactor.now()),
+        LimitReached::Descriptors | LimitReached::Memory => {
+            shard.clients.connections.log_refusal(shard)
+        }
         _ => info!(%peer, "connection closed: {refusal}"),
     }
     shard.metrics.connections_refused.increment();

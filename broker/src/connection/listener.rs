@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlane_config::proxies::trusted_proxies;
-use ringlane_reactor::{Listener, Queue, Stream};
+use ringlane_reactor::{Listener, Queue, Stream, race};
 use tracing::warn;
 
 use super::limits::{self, Ticket};
@@ -14,6 +14,7 @@ use super::proxy::{self, Proxied};
 use super::{logins, priority};
 use crate::apis::Peer;
 use crate::connection;
+use crate::shard::memory::Pool;
 use crate::shard::{ConnectionPermit, Shard};
 
 /// How long a shard waits after it could not accept (no descriptors left) before it tries again.
@@ -60,7 +61,7 @@ pub(crate) async fn accept(shard: Rc<Shard>, listener: Listener, port: Port) {
 fn serve_connection(shard: &Rc<Shard>, stream: Stream, port: Port, is_proxy: bool) {
     let Some(permit) = ConnectionPermit::take(shard) else {
         shard.metrics.connections_refused.increment();
-        shard.clients.connections.log_refusal(shard.reactor.now());
+        shard.clients.connections.log_refusal(shard);
         return stream.shutdown();
     };
     let sizes = [shard.config.socket_send_buffer_bytes, shard.config.socket_receive_buffer_bytes];
@@ -111,14 +112,17 @@ pub(crate) async fn close_idle(shard: Rc<Shard>) {
     let Ok(idle_ms) = u64::try_from(shard.config.connections_max_idle_ms) else { return };
     let idle = Duration::from_millis(idle_ms);
     loop {
-        let oldest = shard.clients.memory.close_idle(shard.reactor.now(), idle);
+        let oldest = shard.clients.open.close_idle(shard.reactor.now(), idle);
         // The next one can become idle no earlier than the oldest one that is left.
         let next = oldest.map_or(shard.reactor.now() + idle, |progressed_at| progressed_at + idle);
         shard.reactor.sleep_until(next + Duration::from_millis(1)).await;
     }
 }
 
-/// Returns the memory that the shard's connections have borrowed and no longer need.
-pub(crate) async fn repay_memory(shard: Rc<Shard>) {
-    shard.clients.memory.repay(&shard.reactor).await;
+/// Gives other shards the memory that this one no longer needs, or that its stalled clients hold.
+pub(crate) async fn release_memory(shard: Rc<Shard>) {
+    let (reactor, clients) = (&shard.reactor, &shard.clients);
+    let [requests, responses] =
+        [Pool::Requests, Pool::Responses].map(|pool| clients.memory.share(pool).repay(reactor));
+    race(race(requests, responses), clients.open.evict_stalled(reactor, &clients.memory)).await;
 }

@@ -59,7 +59,7 @@ pub(super) async fn make_room(shard: &Shard) {
     if shard.clients.connections.is_full(shard) && (are_many(shard) || is_oldest_slow(shard)) {
         evict_oldest(shard);
         // The evicted connection returns its place at its next poll.
-        super::priority::let_clients_run(shard, EVICTION_WAIT).await;
+        shard.let_clients_run(EVICTION_WAIT).await;
     }
 }
 
@@ -81,7 +81,7 @@ pub(super) async fn evict_slow_everywhere(shard: &Rc<Shard>) {
 }
 
 fn are_many(shard: &Shard) -> bool {
-    let places = shard.descriptors.connections_of_each(shard.reactor.shard_count());
+    let (places, _) = shard.clients.connections.max(shard);
     shard.clients.connections.logins.borrow().len() > places.div_ceil(4).min(SLOW_LOGINS_MAX)
 }
 

@@ -15,6 +15,7 @@ mod order;
 mod peer;
 pub(crate) mod priority;
 mod proxy;
+mod reception;
 mod responses;
 mod revocation;
 
@@ -40,7 +41,9 @@ use crate::apis::{self, Peer, ResponseAction, Started};
 use crate::peers::{Link, is_preamble};
 use crate::quota::connection_limits::LimitReached;
 use crate::shard::Shard;
-use crate::shard::memory::{Account, Closure, FirstResponse, MemoryReservation};
+use crate::shard::clients::activity::{Activity, Closure, FirstResponse};
+use crate::shard::clients::open_connections::Registration;
+use crate::shard::memory::{Account, MemoryReservation, Pool};
 use crate::shard::metrics::Measured;
 use admission::{LOGIN_TIMEOUT, LoginLimits};
 use authentication::{Authentication, Step};
@@ -49,6 +52,7 @@ use logins::PendingLogin;
 use migration::{Inbound, Migration};
 use order::Kind;
 use proxy::{Proxied, explain_frame_error};
+use reception::Reception;
 
 /// The length that precedes a frame.
 const LENGTH_BYTES: usize = 4;
@@ -80,6 +84,7 @@ struct Connection {
     /// The name of the listener that accepted it.
     listener: Rc<str>,
     account: Rc<Account>,
+    activity: Rc<Activity>,
     peer: Rc<Peer>,
     answers: RefCell<VecDeque<Pending>>,
     pushed: Notify,
@@ -148,13 +153,19 @@ impl Connection {
     fn watch_credential(&self) {
         let watch = self.peer.proof.borrow().clone().map(|proof| {
             let (shard, listener) = (self.shard.clone(), self.listener.clone());
-            let account = self.account.clone();
+            let activity = self.activity.clone();
             let watching = async move {
-                account.close(revocation::revoked(&shard, &listener, *proof, false).await);
+                activity.close(revocation::revoked(&shard, &listener, *proof, false).await);
             };
             self.shard.reactor.spawn(Queue::Client, watching)
         });
         self.revocation.replace(watch);
+    }
+
+    /// Returns whether its last request was a node's.
+    fn serves_node(&self) -> bool {
+        self.activity.first_response.get() != FirstResponse::NotRequested
+            && self.peer.priority.get().serves_nodes()
     }
 
     fn login_limits(&self) -> Option<LoginLimits> {
@@ -271,12 +282,15 @@ async fn serve(
         client.affinity.start(shard.reactor.now(), inbound.moves, stream.is_encrypted());
     }
     let counted = shard.metrics.connect();
-    let account = shard.clients.memory.open(shard.reactor.now(), Some(stream.clone()));
+    let account = shard.clients.memory.open();
+    let open = shard.clients.open.register(account.clone(), stream.clone(), shard.reactor.now());
+    client.activity.replace(Rc::downgrade(&open.1));
     let connection = Rc::new(Connection {
         shard: shard.clone(),
         stream,
         listener,
         account,
+        activity: open.1.clone(),
         peer: client,
         login: RefCell::new(login),
         revocation: RefCell::default(),
@@ -294,10 +308,10 @@ async fn serve(
         refused: RefCell::default(),
     });
     if inbound.moves > 0 {
-        connection.account.first_response.set(FirstResponse::Sent);
+        connection.activity.first_response.set(FirstResponse::Sent);
     }
     connection.watch_credential();
-    let end = match exchange(&connection, inbound).await {
+    let end = match exchange(&connection, open, inbound).await {
         // Brokers are not bounded as clients are: an overload must not shrink the ISR.
         End::Peer(preamble, link, sasl) => {
             drop(counted);
@@ -326,7 +340,7 @@ async fn serve(
 }
 
 /// Reads requests and sends responses until one side ends that.
-async fn exchange(connection: &Rc<Connection>, inbound: Inbound) -> End {
+async fn exchange(connection: &Rc<Connection>, open: Registration, inbound: Inbound) -> End {
     let reactor = &connection.shard.reactor;
     // Dropped with this function, and with it whatever the client still waits for.
     let (own, priority) = (connection.clone(), Queue::current());
@@ -345,7 +359,7 @@ async fn exchange(connection: &Rc<Connection>, inbound: Inbound) -> End {
         let mut reader = pin!(read_requests(connection, inbound));
         race(poll_fn(|cx| connection.peer.measure(|| reader.as_mut().poll(cx))), interrupted).await
     };
-    connection.account.leave();
+    drop(open);
     if matches!(end, End::Closed(_) | End::Refused(_)) {
         let is_urgent = matches!(end, End::Closed(Closure { is_urgent: true, .. }));
         race(Box::pin(closing::finish_produces(connection, is_urgent)), &mut writer).await;
@@ -357,12 +371,12 @@ async fn exchange(connection: &Rc<Connection>, inbound: Inbound) -> End {
 async fn told_to_close(connection: &Connection) -> End {
     if let Some(limits) = connection.login_limits()
         && let Either::First(reason) =
-            Box::pin(race(login_failure(connection, limits), connection.account.closed())).await
+            Box::pin(race(login_failure(connection, limits), connection.activity.closed())).await
     {
         connection.stream.shutdown();
         return End::Refused(reason);
     }
-    let closure = connection.account.closed().await;
+    let closure = connection.activity.closed().await;
     if closure.is_urgent {
         Box::pin(closing::finish_first_request(connection)).await;
     } else {
@@ -423,16 +437,16 @@ async fn login_failure(connection: &Connection, limits: LoginLimits) -> String {
 const FIRST_READS: u8 = 4;
 
 async fn read_requests(connection: &Rc<Connection>, inbound: Inbound) -> End {
-    let Connection { shard, stream, account, .. } = &**connection;
+    let Connection { shard, stream, activity, .. } = &**connection;
     let bytes_max = shard.config.socket_request_max_bytes as usize;
     let Inbound { mut assembler, mut frames, bytes, mut sasl, moves, home } = inbound;
-    account.receive(bytes, shard.reactor.now());
+    let mut reception = Reception::new(connection, bytes);
     let (mut is_first, mut unidentified) = (moves == 0, connection.ticket.as_deref());
     let mut first_reads = if moves == 0 { FIRST_READS } else { 0 };
     let identify_by = shard.reactor.now() + IDENTIFY_TIMEOUT;
     loop {
         while let Some(frame) = frames.pop_front() {
-            account.end_frame(frame.len());
+            activity.end_frame(frame.len());
             if priority::follow(connection, &frame) {
                 priority::step_back(shard).await;
             }
@@ -440,12 +454,13 @@ async fn read_requests(connection: &Rc<Connection>, inbound: Inbound) -> End {
                 && Box::pin(drain_for_migration(connection, sasl.as_deref())).await
             {
                 frames.push_front(frame);
-                let bytes = account.inbound_bytes();
+                let bytes = reception.bytes;
                 return End::Migrates(
                     to,
                     Box::new(Inbound { assembler, frames, bytes, sasl, moves, home }),
                 );
             }
+            let held = reception.take(LENGTH_BYTES + frame.len());
             if let Some(ticket) = unidentified.take()
                 && let Err(refusal) = Box::pin(ticket.identify(Some(&frame))).await
             {
@@ -454,7 +469,6 @@ async fn read_requests(connection: &Rc<Connection>, inbound: Inbound) -> End {
             if let Some(sasl) = &mut sasl
                 && !authenticate(connection, sasl, &frame).await
             {
-                drop(account.take_inbound(LENGTH_BYTES + frame.len()));
                 continue;
             }
             if std::mem::take(&mut is_first) {
@@ -474,11 +488,10 @@ async fn read_requests(connection: &Rc<Connection>, inbound: Inbound) -> End {
                     if let Err(error) = Box::pin(delegation::accept(connection, id, body)).await {
                         return End::Refused(error.to_string());
                     }
-                    drop(account.take_inbound(LENGTH_BYTES + frame.len()));
                     continue;
                 }
             }
-            if let Err(reason) = begin(connection, frame).await {
+            if let Err(reason) = begin(connection, frame, held).await {
                 return End::Refused(reason);
             }
             shard.reactor.yield_if_due().await;
@@ -489,7 +502,7 @@ async fn read_requests(connection: &Rc<Connection>, inbound: Inbound) -> End {
             }
             connection.hold_back().await;
         }
-        let has_room = account.wait_to_read(&shard.reactor, assembler.missing_bytes()).await;
+        let has_room = reception.admit(assembler.missing_bytes()).await;
         stream.set_read_ahead(has_room && first_reads == 0);
         first_reads = first_reads.saturating_sub(1);
         assembler.set_frugal(!has_room);
@@ -502,12 +515,11 @@ async fn read_requests(connection: &Rc<Connection>, inbound: Inbound) -> End {
         };
         let Ok((len, framed)) = read else { return End::Gone };
         if len == 0 {
-            drop(assembler);
+            drop((assembler, reception));
             Box::pin(closing::finish_responses(connection)).await;
             return End::Gone;
         }
-        account.receive(len, shard.reactor.coarse_now());
-        account.set_spare(assembler.spare_bytes());
+        reception.receive(len, assembler.spare_bytes());
         shard.metrics.bytes_received.add(len as u64);
         if let Err(error) = framed {
             return End::Refused(explain_frame_error(error));
@@ -555,7 +567,12 @@ async fn authenticate(connection: &Connection, sasl: &mut Authentication, frame:
     let queue = |answer, frame: &[u8]| {
         let started = Started::Done(answer);
         let measured = shard.metrics.begin(frame, shard.reactor.now());
-        connection.push(started, measured, None, Rc::new(connection.account.take(0)));
+        connection.push(
+            started,
+            measured,
+            None,
+            Rc::new(connection.account.take(Pool::Requests, 0)),
+        );
     };
     wait_for_room(connection).await;
     let has_response = !response.is_empty();
@@ -586,7 +603,11 @@ async fn wait_for_room(connection: &Connection) {
 }
 
 /// Begins the request in `frame` when it is its turn, and queues its answer.
-async fn begin(connection: &Connection, frame: Bytes) -> Result<(), String> {
+async fn begin(
+    connection: &Connection,
+    frame: Bytes,
+    mut held: MemoryReservation,
+) -> Result<(), String> {
     let shard = &connection.shard;
     wait_for_room(connection).await;
     order::wait_for_turn(connection, &frame).await;
@@ -594,14 +615,13 @@ async fn begin(connection: &Connection, frame: Bytes) -> Result<(), String> {
     if let Some(until) = connection.peer.paused_until.take() {
         shard.reactor.sleep_until(until).await;
     }
-    if connection.account.is_closing() || connection.refused.borrow().is_some() {
+    if connection.activity.is_closing() || connection.refused.borrow().is_some() {
         return pending().await;
     }
-    let mut held = connection.account.take_inbound(LENGTH_BYTES + frame.len());
     let client = apis::Client { peer: &connection.peer, listener: &connection.listener };
     let now = shard.reactor.coarse_now();
     let measured = shard.metrics.begin(&frame, now);
-    let first_response = &connection.account.first_response;
+    let first_response = &connection.activity.first_response;
     if first_response.get() == FirstResponse::NotRequested && !measured.is_handshake() {
         first_response.set(FirstResponse::Owed);
     }

@@ -40,7 +40,7 @@ impl Connection {
     pub(super) fn in_flight(&self, kind: Kind) -> Option<&Cell<usize>> {
         match kind {
             Kind::Done => None,
-            Kind::Produce => Some(&self.account.produces),
+            Kind::Produce => Some(&self.activity.produces),
             Kind::Waiting => Some(&self.waiting),
         }
     }
@@ -50,12 +50,22 @@ impl Connection {
 pub(super) async fn wait_for_turn(connection: &Connection, frame: &[u8]) {
     let is_produce = frame.starts_with(&ApiKey::Produce.code().to_be_bytes());
     let is_blocked =
-        || connection.waiting.get() > 0 || !is_produce && connection.account.produces.get() > 0;
+        || connection.waiting.get() > 0 || !is_produce && connection.activity.produces.get() > 0;
     if !is_blocked() || is_from_node(frame) {
         return;
     }
     while is_blocked() {
         connection.popped.notified().await;
+    }
+}
+
+/// Waits until no earlier request waits for another client, and a quota's pause is over.
+pub(super) async fn wait_until_unblocked(connection: &Connection) {
+    while connection.waiting.get() > 0 && !connection.serves_node() {
+        connection.popped.notified().await;
+    }
+    if let Some(until) = connection.peer.paused_until.get() {
+        connection.shard.reactor.sleep_until(until).await;
     }
 }
 

@@ -7,7 +7,6 @@
 use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::pin::pin;
-use std::time::Duration;
 
 use ringlane_acl::{Operation, Resource};
 use ringlane_reactor::Queue;
@@ -64,13 +63,6 @@ pub(super) fn begin(connection: &Connection, frame: &[u8]) {
     if !frame.starts_with(&ApiKey::Fetch.code().to_be_bytes()) {
         connection.peer.priority.set(Queue::current());
     }
-}
-
-/// Returns when the clients that are ready now have had a turn, or after `patience`.
-pub(crate) async fn let_clients_run(shard: &Shard, patience: Duration) {
-    let own = shard.reactor.clone();
-    let turn = shard.reactor.spawn(Queue::Client, async move { own.yield_now().await });
-    let _ = shard.reactor.timeout(patience, turn).await;
 }
 
 fn may_act_as_node(connection: &Connection) -> bool {

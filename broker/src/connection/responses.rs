@@ -13,7 +13,8 @@ use ringlane_reactor::Part;
 use super::order::Kind;
 use super::{Connection, Pending};
 use crate::apis::{ResponseAction, Section};
-use crate::shard::memory::FirstResponse;
+use crate::shard::clients::activity::FirstResponse;
+use crate::shard::memory::Pool;
 use crate::shard::metrics::ProduceStage;
 
 /// One send takes responses that are ready until it has this much.
@@ -31,8 +32,8 @@ pub(super) async fn write_responses(connection: Rc<Connection>) {
             // Boxed, so that other connections do not carry its state.
             false => Box::pin(spans::send(&connection, parts, sections)).await,
         };
-        if connection.account.first_response.get() == FirstResponse::Sending {
-            connection.account.first_response.set(FirstResponse::Sent);
+        if connection.activity.first_response.get() == FirstResponse::Sending {
+            connection.activity.first_response.set(FirstResponse::Sent);
         }
         if let Some(began) = connection.produced_at.take() {
             let (shard, now) = (&connection.shard, connection.shard.reactor.coarse_now());
@@ -44,7 +45,7 @@ pub(super) async fn write_responses(connection: Rc<Connection>) {
         }
         // Responses before a close are sent first: the last one may say why.
         if connection.refused.borrow().is_some() {
-            connection.account.close("a request was refused");
+            connection.activity.close("a request was refused");
         }
     }
 }
@@ -58,7 +59,14 @@ async fn next_responses(connection: &Connection) -> (Vec<Part>, Vec<Section>) {
         // What a client does not read must not pile up here.
         while output.len() < SEND_BYTES && output.sections.is_empty() {
             let mut answers = connection.answers.borrow_mut();
-            if answers.front_mut().is_none_or(|front| front.started.poll(cx).is_pending()) {
+            // A request that is not polled during a send must not be granted memory meanwhile.
+            let is_deferred = |front: &Pending| {
+                front.kind == Kind::Waiting && output.len() > 0 && !connection.serves_node()
+            };
+            if answers
+                .front_mut()
+                .is_none_or(|it| is_deferred(it) || it.started.poll(cx).is_pending())
+            {
                 break;
             }
             let front = answers.pop_front().expect("it was just polled");
@@ -121,7 +129,7 @@ fn take(connection: &Connection, pending: Pending, output: &mut Output) {
         connection.end_produce(sent, now);
     }
     if pending.kind == Kind::Produce {
-        connection.account.progressed(now);
+        connection.activity.progressed(now);
         if matches!(answer, ResponseAction::Send(_) | ResponseAction::Buffered) {
             connection.produced_at.set(connection.produced_at.get().or(Some(now)));
         }
@@ -129,7 +137,7 @@ fn take(connection: &Connection, pending: Pending, output: &mut Output) {
     if let Some(count) = connection.in_flight(pending.kind) {
         count.set(count.get() - 1);
     }
-    let first_response = &connection.account.first_response;
+    let first_response = &connection.activity.first_response;
     if first_response.get() == FirstResponse::Owed && !pending.measured.is_handshake() {
         let has_response = matches!(
             answer,
@@ -149,21 +157,21 @@ fn take(connection: &Connection, pending: Pending, output: &mut Output) {
 async fn send(connection: &Connection, parts: Vec<Part>) -> io::Result<()> {
     let bytes: usize = parts.iter().map(Part::len).sum();
     let encrypted_bytes = if connection.stream.is_encrypted() { bytes.min(SEND_BYTES) } else { 0 };
-    let _held = connection.account.take(bytes + encrypted_bytes);
+    let _held = connection.account.take(Pool::Responses, bytes + encrypted_bytes);
     write(connection, parts, bytes).await
 }
 
 /// Writes `parts`, which have `bytes`.
 async fn write(connection: &Connection, mut parts: Vec<Part>, bytes: usize) -> io::Result<()> {
-    let account = &connection.account;
+    let activity = &connection.activity;
     let mut sent = Ok(());
     // A large response leaves in pieces, so that a client that takes it slowly is seen to take it.
     while sent.is_ok() && !parts.is_empty() {
-        account.set_sending(true);
+        activity.set_sending(true);
         sent = connection.stream.write_parts(piece(&mut parts)).await;
-        account.progressed(connection.shard.reactor.coarse_now());
+        activity.progressed(connection.shard.reactor.coarse_now());
     }
-    account.set_sending(false);
+    activity.set_sending(false);
     connection.shard.metrics.bytes_sent.add(bytes as u64);
     sent
 }

@@ -28,6 +28,8 @@ pub(crate) enum LimitReached {
     AddressRate(i32),
     #[error("the open file limit allows no more client connections")]
     Descriptors,
+    #[error("the memory allows no more client connections: add memory, or set max.connections")]
+    Memory,
 }
 
 /// The settings in force.
@@ -49,6 +51,10 @@ impl Limits {
             creation_rate: settings.max_connection_creation_rate,
             listeners: settings.listener_limits.clone(),
         }
+    }
+
+    pub(crate) fn has_total(&self) -> bool {
+        self.total < i32::MAX
     }
 
     /// Without a limit, no connection is worth a message to the shard that counts.

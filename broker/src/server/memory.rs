@@ -10,7 +10,7 @@ use std::time::Duration;
 use tracing::warn;
 
 use super::metrics_endpoint::{Family, Page};
-use crate::shard::Shard;
+use crate::shard::{Shard, limits};
 use holders::{HOLDERS, Holder};
 
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
@@ -25,7 +25,7 @@ const WARNS_FROM: u64 = 80;
 /// Producers wait for the write buffers, so these keep a tenth.
 const WITHHELD_PERCENT_MAX: u64 = 90;
 
-/// Once so much is withheld of the caches, the pool for requests shrinks too, and twice as fast.
+/// Once so much is withheld of the caches, the pools for requests shrink too.
 const REQUESTS_FROM: u8 = 45;
 
 /// The label of what no holder counts: mostly memory that the allocator keeps for reuse.
@@ -52,7 +52,7 @@ impl Pressure {
 }
 
 fn limit_bytes(shard: &Shard) -> Option<u64> {
-    u64::try_from(shard.config.memory_bytes).ok().or_else(|| shard.reactor.memory_limit())
+    limits::memory_bytes(&shard.config, &shard.reactor)
 }
 
 /// Runs on one shard, for all.
@@ -80,7 +80,7 @@ pub(super) async fn watch(shard: Rc<Shard>) {
 async fn withhold(shard: &Rc<Shard>, percent: u8) {
     let shrink = move |shard: &Rc<Shard>| {
         shard.partitions.directories().for_each(|(_, logs)| logs.withhold_memory(percent));
-        shard.clients.memory.withhold(percent.saturating_sub(REQUESTS_FROM).saturating_mul(2));
+        shard.clients.memory.withhold(percent.saturating_sub(REQUESTS_FROM));
         shard.tiering.cache.iter().for_each(|cache| cache.withhold_memory(percent));
         ready(())
     };

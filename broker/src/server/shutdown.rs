@@ -16,7 +16,6 @@ use super::services;
 use super::startup::Started;
 use super::tasks::{self, Stop};
 use crate::cluster::liveness::{resignation, waiting};
-use crate::connection::priority;
 use crate::logs::disks::generations;
 use crate::logs::high_watermarks;
 use crate::shard::Shard;
@@ -106,7 +105,7 @@ async fn serve_new_connections(shard: &Rc<Shard>) {
             let has_login =
                 || clients.connections.logins.borrow().values().any(|it| is_recent(it.0));
             while reactor.now() < deadline
-                && (clients.memory.has_new_connection(reactor.now(), NEW_CONNECTIONS_WAIT)
+                && (clients.open.has_new_connection(reactor.now(), NEW_CONNECTIONS_WAIT)
                     || has_login())
             {
                 reactor.sleep(NEW_CONNECTIONS_POLL).await;
@@ -123,7 +122,7 @@ async fn send_last_responses(shard: &Rc<Shard>) {
     const STEPS: u32 = 3;
     let pass = |shard: &Rc<Shard>| {
         let shard = shard.clone();
-        async move { priority::let_clients_run(&shard, CONNECTIONS_WAIT / STEPS).await }
+        async move { shard.let_clients_run(CONNECTIONS_WAIT / STEPS).await }
     };
     for _ in 0..STEPS {
         shard.router.call_all(shard, pass).await;
@@ -134,7 +133,7 @@ async fn send_last_responses(shard: &Rc<Shard>) {
 /// ones of its connection for as long as the process lives.
 async fn close_connections(shard: &Rc<Shard>) {
     let close = |shard: &Rc<Shard>| {
-        shard.clients.memory.close_all("the broker is shutting down, and is waiting for a disk");
+        shard.clients.open.close_all("the broker is shutting down, and is waiting for a disk");
         std::future::ready(())
     };
     shard.router.call_all(shard, close).await;

@@ -84,7 +84,7 @@ tasks! {
     "node origins"        Shard0 Background  Recovered AfterHandover tiering::origin::vouch;
     "publish images"      Shard0 Controller  Recovered AfterHandover cluster::publish;
     "idle connections"    Every  Background  Listening AtExit        listener::close_idle;
-    "request memory"      Every  Client      Listening AtExit        listener::repay_memory;
+    "request memory"      Every  Client      Listening AtExit        listener::release_memory;
     "connection limits"   Every  Client      Listening AtExit        limits::report_released;
     "compaction"          Every  Background  Serving   AtExit        compact;
     "full disks"          Every  Background  Serving   AtExit        full_disk::report;

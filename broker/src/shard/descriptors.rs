@@ -44,11 +44,6 @@ impl Descriptors {
         u32::try_from(self.connections_of_each(shards) / 12 / directories.max(1))
             .unwrap_or(u32::MAX)
     }
-
-    /// How many more a shard may have for other nodes: half of the eighth that is left.
-    pub(crate) fn node_reserve_of_each(&self, shards: u16) -> usize {
-        self.connections_of_each(shards).div_ceil(6)
-    }
 }
 
 #[cfg(test)]

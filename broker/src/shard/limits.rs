@@ -1,7 +1,7 @@
 //! How shards share broker-wide limits.
 
 use ringlane_config::{BrokerConfig, default_request_memory};
-use ringlane_reactor::{AddressBook, SharedPool};
+use ringlane_reactor::{AddressBook, Reactor, SharedPool};
 use ringlane_remote::TieringPools;
 use ringlane_storage::CleanerConfig;
 
@@ -15,8 +15,8 @@ pub(crate) struct Pools {
     pub(super) compaction: SharedPool,
     /// The rate of moves between log directories.
     pub(super) relocation: SharedPool,
-    /// The memory for requests and responses, beyond each shard's own, and for overdrafts.
-    pub(super) requests: [SharedPool; 2],
+    /// The memory for requests and responses, by [`super::memory::Pool`].
+    pub(super) requests: [SharedPool; 4],
     /// The memory for large compressed batches of producers, and of the cleaners.
     pub(super) decompression: [SharedPool; 2],
     /// The memory for write buffers and caches of batches.
@@ -34,20 +34,18 @@ pub(crate) struct Pools {
     pub(super) received: super::replication::throttles::Throttle,
 }
 
-/// Returns what the connections of each of `shards` may always hold, and what all shards together
-/// may borrow beyond that.
-pub(super) fn request_memory(config: &BrokerConfig, shards: u16) -> (u64, u64) {
+/// Returns `ringlane.memory.bytes`, or what the container or the host has.
+pub(crate) fn memory_bytes(config: &BrokerConfig, reactor: &Reactor) -> Option<u64> {
+    u64::try_from(config.memory_bytes).ok().or_else(|| reactor.memory_limit())
+}
+
+/// Returns what the requests and responses of all `shards` may hold together.
+pub(super) fn request_memory(config: &BrokerConfig, shards: u16) -> u64 {
     let all = match config.queued_max_request_bytes {
         ..=0 => default_request_memory(shards),
         limit => limit.unsigned_abs(),
     };
-    // A shard can always take the largest request beside another.
-    let largest = 2 * u64::from(config.socket_request_max_bytes.unsigned_abs());
-    if shards == 1 {
-        return (all.max(largest), 0);
-    }
-    let own = (all / 2 / u64::from(shards)).max(1);
-    (own, (all / 2).max(largest.saturating_sub(own)))
+    all.max(2 * u64::from(config.socket_request_max_bytes.unsigned_abs()))
 }
 
 /// Returns the capacities of [`Pools::decompression`]. Producers must not wait for a cleaner, which
@@ -76,13 +74,12 @@ mod tests {
     fn requests_are_held_up_to_the_bound_or_where_there_is_none_to_ours() {
         let share = |queued_max_request_bytes| {
             let config = BrokerConfig { queued_max_request_bytes, ..BrokerConfig::defaults() };
-            let (own, shared) = request_memory(&config, 4);
-            (4 * own + shared, own + shared)
+            request_memory(&config, 4)
         };
-        assert_eq!(share(1 << 40), (1 << 40, 5 << 37));
-        assert_eq!(share(1).1, 200 << 20, "two of the largest requests");
+        assert_eq!(share(1 << 40), 1 << 40);
+        assert_eq!(share(1), 200 << 20, "two of the largest requests");
         for none in [0, -1, -2] {
-            assert_eq!(share(none).0, 512 << 20, "{none}");
+            assert_eq!(share(none), 512 << 20, "{none}");
         }
     }
 

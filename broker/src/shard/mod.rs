@@ -3,11 +3,11 @@
 //! which names none of them.
 
 mod append_order;
-mod clients;
+pub(crate) mod clients;
 mod cluster;
 pub mod descriptors;
 mod lifecycle;
-mod limits;
+pub(crate) mod limits;
 pub(crate) mod load;
 pub(crate) mod log_dirs;
 mod logs;
@@ -30,6 +30,7 @@ mod transport;
 use std::cell::OnceCell;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 pub(crate) use append_order::Turn;
 use bytes::Bytes;
@@ -62,7 +63,7 @@ use ringlane_config::loggers::LogFilter;
 use ringlane_config::{BrokerConfig, TopicConfig};
 use ringlane_controller::{BrokerId, ClusterImage, Controller, Topic};
 use ringlane_coordinator::group::Groups;
-use ringlane_reactor::{LocalFuture, Reactor, ShardId};
+use ringlane_reactor::{LocalFuture, Queue, Reactor, ShardId};
 use ringlane_storage::Cleaner;
 use router::Router;
 pub(crate) use router::{Forwarded, Meshes, detach, run_jobs};
@@ -248,5 +249,12 @@ impl Shard {
     /// On any other shard, or before it started.
     pub(crate) fn controller(&self) -> &Controller {
         self.cluster.controller.get().expect("the controller runs on its shard")
+    }
+
+    /// Returns when the clients that are ready now have had a turn, or after `timeout`.
+    pub(crate) async fn let_clients_run(&self, timeout: Duration) {
+        let own = self.reactor.clone();
+        let turn = self.reactor.spawn(Queue::Client, async move { own.yield_now().await });
+        let _ = self.reactor.timeout(timeout, turn).await;
     }
 }

@@ -70,7 +70,7 @@ impl Confirmation {
     }
 }
 
-/// Batches of the log, and the aborted transactions among them.
+/// Batches of the log, and the aborted transactions among them, by producer and first offset.
 pub(super) type LogRead = (Vec<Bytes>, Vec<AbortedTransaction>);
 
 /// Locks records of a readable queue, and deducts them from `demand`. It must run to its end.
@@ -162,8 +162,11 @@ pub(super) async fn read(
     let point = ReadPoint::new(partition, from, read_committed);
     let allowed = Allowed::in_memory(bytes_max, at_least_one);
     match partition.read_at(&point, allowed).await {
-        Ok((read, aborted)) => match read.batches {
-            Batches::Memory(parts) => Ok((parts, aborted)),
+        Ok((read, mut aborted)) => match read.batches {
+            Batches::Memory(parts) => {
+                aborted.sort_unstable_by_key(|it| (it.producer_id, it.first_offset));
+                Ok((parts, aborted))
+            }
             Batches::File(_) => unreachable!("no range of a file is that long"),
         },
         // The log start has moved during the read.
@@ -258,12 +261,12 @@ impl Reader<'_> {
 }
 
 pub(super) fn is_aborted(batch: &BatchView<'_>, aborted: &[AbortedTransaction]) -> bool {
+    let own = (batch.producer_id(), batch.base_offset());
+    let begun = aborted.partition_point(|it| (it.producer_id, it.first_offset) <= own);
     batch.is_transactional()
-        && aborted.iter().any(|transaction| {
-            transaction.producer_id == batch.producer_id()
-                && (transaction.first_offset..transaction.last_offset)
-                    .contains(&batch.base_offset())
-        })
+        && aborted[..begun]
+            .last()
+            .is_some_and(|it| it.producer_id == own.0 && own.1 < it.last_offset)
 }
 
 /// Checks that no other leader had taken over when the fetch arrived. One that is cut off would

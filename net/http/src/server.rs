@@ -6,7 +6,7 @@ use std::future::pending;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::{Pin, pin};
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use http::{StatusCode, header};
@@ -266,7 +266,8 @@ struct Server {
 }
 
 struct Connection {
-    state: Rc<State>,
+    /// Weak, because it has the socket, whose descriptor must close with the connection.
+    state: Weak<State>,
     task: Task<()>,
 }
 
@@ -278,7 +279,8 @@ impl Server {
                 self.reactor.sleep(RETRY_PAUSE).await;
                 continue;
             };
-            connections.retain(|connection| connection.state.phase() != Phase::Closed);
+            connections
+                .retain(|it| it.state.upgrade().is_some_and(|it| it.phase() != Phase::Closed));
             if connections.len() >= self.config.connections_max {
                 let Some(index) = longest_idle(&connections, self.reactor.now()) else {
                     socket.shutdown();
@@ -289,7 +291,7 @@ impl Server {
             let state = Rc::new(State::new(&self.reactor));
             let serving = self.clone().serve_socket(socket, state.clone());
             let task = self.reactor.spawn(self.config.queue, serving);
-            connections.push(Connection { state, task });
+            connections.push(Connection { state: Rc::downgrade(&state), task });
         }
         drop(listener);
         for connection in connections {
@@ -433,6 +435,7 @@ impl Server {
 /// keep others out: a supervisor kills a broker whose liveness probe is refused.
 fn longest_idle(connections: &[Connection], now: Instant) -> Option<usize> {
     let idle = connections.iter().enumerate().filter_map(|(index, Connection { state, .. })| {
+        let state = state.upgrade()?;
         let has_request = match state.phase() {
             Phase::Accepted => false,
             Phase::Responded => !state.is_flushed(),

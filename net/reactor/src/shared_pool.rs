@@ -1,37 +1,49 @@
-//! An amount, such as memory, from which all shards of a broker borrow.
+//! An amount, such as memory, from which all shards of a broker borrow, and its one queue.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::{Relaxed, SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::task::{Context, Poll, Waker};
 
-use crate::Reactor;
+use crate::{SharedCell, SharedNotify};
 
-/// How often a waiting borrower asks again. Other shards repay without a notification.
-const POLL_INTERVAL: Duration = Duration::from_millis(2);
-/// The same for those behind the first few, so that a long queue costs little.
-const QUEUED_POLL_INTERVAL_MAX: Duration = Duration::from_millis(200);
+/// A claim's rank, and then its number in the order of arrival.
+type Position = (u64, u64);
 
-/// Lends without waiting, so a shard that is stuck with its [`Loan`] blocks no other. Clones are
-/// the same pool. Every loan writes a shared cache line: it is not for the path of a record.
+/// Clones are the same pool. Every loan writes a shared cache line: it is not for the path of a
+/// record. The caller names the capacity, because that may change while loans are out.
+///
+/// Contract: claims are granted in their order, and nothing else is lent while one waits. Whoever
+/// repays hands the amount to the first claims, and wakes only those. So a shard that is stuck
+/// keeps what it was granted, but does not block the queue. An unused pool grants any claim.
 #[derive(Clone, Default, Debug)]
-pub struct SharedPool(Arc<Counts>);
+pub struct SharedPool(Arc<Shared>);
 
 #[derive(Default, Debug)]
-struct Counts {
+struct Shared {
     lent: AtomicU64,
     loans: AtomicU64,
-    /// The numbers of the tickets that are held, each with the amount that it waits for.
-    tickets: Mutex<BTreeMap<u64, u64>>,
+    is_contended: AtomicBool,
+    contention: SharedNotify,
+    queue: SharedCell<WaitQueue>,
 }
 
-/// A place among those who wait for a large loan. See [`SharedPool::is_next`].
-#[must_use = "dropping it gives up the place"]
+#[derive(Default, Debug)]
+struct WaitQueue {
+    /// The latest that a caller has named.
+    capacity: u64,
+    arrivals: u64,
+    waiters: BTreeMap<Position, Waiter>,
+}
+
 #[derive(Debug)]
-pub struct Ticket {
-    pool: SharedPool,
-    number: u64,
+struct Waiter {
+    amount: u64,
+    /// It is granted once so much is free.
+    free_min: u64,
+    waker: Waker,
 }
 
 /// A part of a [`SharedPool`], which returns to it when this is dropped.
@@ -42,58 +54,54 @@ pub struct Loan {
     amount: u64,
 }
 
+/// A position in the queue of a [`SharedPool`], which becomes a loan.
+#[must_use = "dropping it leaves the queue"]
+#[derive(Debug)]
+pub struct Claim {
+    pool: SharedPool,
+    position: Position,
+    amount: u64,
+}
+
 impl SharedPool {
-    /// Borrows `wanted`, or what is left of `capacity`. The caller names the capacity, because it
-    /// is a setting that may change while loans are out.
+    /// Borrows `wanted`, or what is left of `capacity`, without waiting.
     pub fn borrow(&self, wanted: u64, capacity: u64) -> Loan {
-        let part = |lent: u64| wanted.min(capacity.saturating_sub(lent));
-        let (Ok(before) | Err(before)) =
-            self.0.lent.fetch_update(Relaxed, Relaxed, |lent| Some(lent + part(lent)));
-        self.0.loans.fetch_add(1, Relaxed);
-        Loan { pool: self.clone(), amount: part(before) }
+        let mut loan = self.loan_of(0);
+        loan.resize(wanted, capacity);
+        loan
     }
 
-    /// Waits until all of `wanted` is free, besides what earlier borrowers wait for. More than
-    /// `capacity` counts as all of it, so one borrower can always proceed. Whoever holds a loan
-    /// must not wait for a second one.
-    pub async fn borrow_whole(&self, reactor: &Reactor, wanted: u64, capacity: u64) -> Loan {
-        let (wanted, mut ticket) = (wanted.min(capacity), None);
-        loop {
-            let own = ticket.as_ref().map_or(u64::MAX, |ticket: &Ticket| ticket.number);
-            let leave = |left: u64, (_, wanted): (_, &u64)| left.checked_sub(*wanted);
-            let left = self.tickets().range(..own).try_fold(capacity, leave);
-            let fits = |lent: u64| lent.checked_add(wanted).filter(|sum| Some(*sum) <= left);
-            if self.0.lent.fetch_update(Relaxed, Relaxed, fits).is_ok() {
-                self.0.loans.fetch_add(1, Relaxed);
-                return Loan { pool: self.clone(), amount: wanted };
-            }
-            let own = ticket.get_or_insert_with(|| self.ticket_for(wanted)).number;
-            let ahead =
-                self.tickets().keys().next().map_or(0, |first| own - first).min(1000) as u32;
-            reactor.sleep((POLL_INTERVAL * (1 + ahead / 4)).min(QUEUED_POLL_INTERVAL_MAX)).await;
+    /// Queues for `amount`. It is granted once anything is free, as in Kafka's `SimpleMemoryPool`,
+    /// so the pool exceeds its capacity by at most one claim.
+    pub fn claim(&self, amount: u64, capacity: u64) -> Claim {
+        self.enqueue(u64::MAX, amount, 1, capacity)
+    }
+
+    /// Queues until all of `amount` is free. More than `capacity` counts as all of it.
+    pub fn claim_whole(&self, amount: u64, capacity: u64) -> Claim {
+        self.enqueue(u64::MAX, amount.min(capacity), amount, capacity)
+    }
+
+    /// Queues for all of a pool that serves as a mutex, before the claims of a higher `rank`.
+    pub fn claim_turn(&self, rank: u64) -> Claim {
+        self.enqueue(rank, 1, 1, 1)
+    }
+
+    /// Applies a new capacity to the claims that wait.
+    pub fn set_capacity(&self, capacity: u64) {
+        if self.is_contended() {
+            self.grant_after(|queue| queue.capacity = capacity);
         }
     }
 
-    /// Takes the last place among those who wait.
-    pub fn take_ticket(&self) -> Ticket {
-        self.ticket_for(u64::MAX)
+    /// Returns whether a claim waits.
+    pub fn is_contended(&self) -> bool {
+        self.0.is_contended.load(SeqCst)
     }
 
-    fn ticket_for(&self, wanted: u64) -> Ticket {
-        let mut tickets = self.tickets();
-        let number = tickets.keys().next_back().map_or(0, |last| last + 1);
-        tickets.insert(number, wanted);
-        Ticket { pool: self.clone(), number }
-    }
-
-    /// Returns whether nobody waits before the holder of `ticket`, or before a newcomer. Borrowers
-    /// that ask this first take turns.
-    pub fn is_next(&self, ticket: Option<&Ticket>) -> bool {
-        self.tickets().keys().next() == ticket.map(|ticket| &ticket.number)
-    }
-
-    fn tickets(&self) -> MutexGuard<'_, BTreeMap<u64, u64>> {
-        self.0.tickets.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Completes when a claim waits, for borrowers that can give something back.
+    pub async fn contended(&self) {
+        self.0.contention.wait_until(|| self.is_contended()).await;
     }
 
     /// Returns how much is lent.
@@ -106,6 +114,56 @@ impl SharedPool {
     pub fn sharers(&self) -> u64 {
         self.0.loans.load(Relaxed).max(1)
     }
+
+    fn loan_of(&self, amount: u64) -> Loan {
+        self.0.loans.fetch_add(1, Relaxed);
+        Loan { pool: self.clone(), amount }
+    }
+
+    fn enqueue(&self, rank: u64, amount: u64, free_min: u64, capacity: u64) -> Claim {
+        let position = self.grant_after(|queue| {
+            (queue.capacity, queue.arrivals) = (capacity, queue.arrivals + 1);
+            let waiter = Waiter { amount, free_min, waker: Waker::noop().clone() };
+            queue.waiters.insert((rank, queue.arrivals), waiter);
+            // Before `lent` is read, so that a shard which repays meanwhile sees the claim.
+            self.0.is_contended.store(true, SeqCst);
+            (rank, queue.arrivals)
+        });
+        if self.is_contended() {
+            self.0.contention.notify_all();
+        }
+        Claim { pool: self.clone(), position, amount }
+    }
+
+    fn repay(&self, amount: u64) {
+        if amount > 0 {
+            self.0.lent.fetch_sub(amount, SeqCst);
+            if self.is_contended() {
+                self.grant_after(|_| ());
+            }
+        }
+    }
+
+    /// Changes the queue, and then grants its first claims as far as they fit.
+    fn grant_after<R>(&self, change: impl FnOnce(&mut WaitQueue) -> R) -> R {
+        let mut granted = Vec::new();
+        let result = self.0.queue.with(|queue| {
+            let (result, capacity) = (change(queue), queue.capacity);
+            while let Some(first) = queue.waiters.first_entry() {
+                let Waiter { amount, free_min, .. } = *first.get();
+                let fits = |lent: u64| lent == 0 || free_min <= capacity.saturating_sub(lent);
+                let grant = |lent| fits(lent).then_some(lent + amount);
+                if self.0.lent.fetch_update(SeqCst, SeqCst, grant).is_err() {
+                    break;
+                }
+                granted.push(first.remove().waker);
+            }
+            self.0.is_contended.store(!queue.waiters.is_empty(), SeqCst);
+            result
+        });
+        granted.into_iter().for_each(Waker::wake);
+        result
+    }
 }
 
 impl Loan {
@@ -116,60 +174,69 @@ impl Loan {
 
     /// Returns a part of the loan, or borrows more, as far as `capacity` allows.
     pub fn resize(&mut self, wanted: u64, capacity: u64) {
-        let own = self.amount;
-        let granted = |lent: u64| wanted.min(own + capacity.saturating_sub(lent));
-        let (Ok(before) | Err(before)) = self
-            .pool
-            .0
-            .lent
-            .fetch_update(Relaxed, Relaxed, |lent| Some(lent - own + granted(lent)));
-        self.amount = granted(before);
+        if wanted <= self.amount {
+            self.force(wanted);
+        } else if !self.pool.is_contended() {
+            let more = |lent: u64| (wanted - self.amount).min(capacity.saturating_sub(lent));
+            let (Ok(before) | Err(before)) =
+                self.pool.0.lent.fetch_update(Relaxed, Relaxed, |lent| Some(lent + more(lent)));
+            self.amount += more(before);
+        }
     }
-}
 
-impl Drop for Ticket {
-    fn drop(&mut self) {
-        self.pool.tickets().remove(&self.number);
+    /// Makes the loan `amount`, whatever the capacity is, for memory that is in use already.
+    pub fn force(&mut self, amount: u64) {
+        match std::mem::replace(&mut self.amount, amount) {
+            before if before < amount => _ = self.pool.0.lent.fetch_add(amount - before, Relaxed),
+            before => self.pool.repay(before - amount),
+        }
+    }
+
+    /// Adds another loan of the same pool to this one.
+    pub fn merge(&mut self, mut other: Self) {
+        self.amount += std::mem::take(&mut other.amount);
     }
 }
 
 impl Drop for Loan {
     fn drop(&mut self) {
-        self.pool.0.lent.fetch_sub(self.amount, Relaxed);
         self.pool.0.loans.fetch_sub(1, Relaxed);
+        self.force(0);
     }
 }
 
-#[test]
-fn loans_never_exceed_the_capacity_that_they_were_given() {
-    let pool = SharedPool::default();
-    let (first, second, third) = (pool.borrow(70, 100), pool.borrow(70, 100), pool.borrow(1, 50));
-    assert_eq!([first.amount(), second.amount(), third.amount(), pool.sharers()], [70, 30, 0, 3]);
-    drop((first, third));
-    assert_eq!(pool.borrow(u64::MAX, 100).amount(), 70);
-    assert_eq!(pool.sharers(), 1);
+impl Claim {
+    /// Waits for the loan.
+    pub async fn granted(mut self) -> Loan {
+        poll_fn(|cx| self.poll_granted(cx)).await;
+        self.try_take().expect("it has left the queue")
+    }
+
+    /// Ready once [`Self::try_take`] succeeds.
+    pub fn poll_granted(&self, cx: &mut Context<'_>) -> Poll<()> {
+        self.pool.0.queue.with(|queue| {
+            let Some(waiter) = queue.waiters.get_mut(&self.position) else {
+                return Poll::Ready(());
+            };
+            waiter.waker.clone_from(cx.waker());
+            Poll::Pending
+        })
+    }
+
+    /// Returns the loan if it was granted. A second one is empty.
+    pub fn try_take(&mut self) -> Option<Loan> {
+        let waits = self.pool.0.queue.with(|queue| queue.waiters.contains_key(&self.position));
+        (!waits).then(|| self.pool.loan_of(std::mem::take(&mut self.amount)))
+    }
 }
 
-#[test]
-fn nobody_takes_what_an_earlier_borrower_waits_for_and_one_may_want_more_than_there_is() {
-    use std::cell::RefCell;
-
-    use crate::sim::{Options, Simulation};
-
-    let mut simulation = Simulation::new(Options::seed(1));
-    let host = simulation.host("broker", [10, 0, 0, 1].into(), 1);
-    let granted = simulation.block_on(host, async |reactor| {
-        let (pool, granted) = (SharedPool::default(), RefCell::new(Vec::new()));
-        let borrow = async |(delay_ms, wanted)| {
-            reactor.sleep(Duration::from_millis(delay_ms)).await;
-            let loan = pool.borrow_whole(&reactor, wanted, 100).await;
-            granted.borrow_mut().push((loan.amount(), pool.lent()));
-            reactor.sleep(Duration::from_secs(1)).await;
-        };
-        let all = [(0, 60), (100, 500), (200, 10), (300, 20)].map(|it| Box::pin(borrow(it)));
-        crate::join_all(all.into()).await;
-        granted.take()
-    });
-    assert_eq!(granted[..2], [(60, 60), (100, 100)]);
-    assert!(matches!(granted[2..], [(10, 10), (20, 30)] | [(20, 20), (10, 30)]), "{granted:?}");
+impl Drop for Claim {
+    fn drop(&mut self) {
+        if self.pool.grant_after(|queue| queue.waiters.remove(&self.position)).is_none() {
+            self.pool.repay(self.amount);
+        }
+    }
 }
+
+#[cfg(test)]
+mod tests;

@@ -207,26 +207,34 @@ pub fn validate_with<'a>(
     validate_each(records, limits, decompressor, |_| {})
 }
 
-/// Validates `records` without holding more of them than one record of `record_bytes_max`. `None`
-/// if only [`validate_with`] can judge them: they are invalid, or have a larger record.
+/// Validates `records` without holding more of them than one record of `held_bytes_max`. `None` if
+/// they have a larger one, which only [`validate_with`] can judge.
+///
+/// # Errors
+/// As [`validate_with`]. Of several faults, this one finds the earliest.
 pub fn validate_as_stream(
     records: &[u8],
     limits: &Limits,
-    record_bytes_max: usize,
-) -> Option<Correction> {
-    let view = only_batch(records).ok()?;
-    check_batch(&view, limits).and_then(|()| codec_of(&view, limits)).ok()?;
-    check_header(&view).and_then(|()| check_timestamp_type(&view, limits)).ok()?;
-    let mut stream = RecordStream::as_created(&view, limits.decompressed_bytes_max).ok()?;
-    let mut check = RecordCheck::default();
-    while let Some(piece) = stream.next_piece().ok()? {
-        check_record_sizes(piece.payload(), record_bytes_max).ok()?;
-        check.take(piece, limits, |_| {}).ok()?;
-        if stream.next_record_bytes() > record_bytes_max {
-            return None;
+    held_bytes_max: usize,
+) -> Result<Option<Correction>, Rejected> {
+    let view = only_batch(records)?;
+    check_batch(&view, limits).and_then(|()| codec_of(&view, limits))?;
+    check_header(&view).and_then(|()| check_timestamp_type(&view, limits))?;
+    let stream = RecordStream::as_created(&view, limits.decompressed_bytes_max);
+    let (mut stream, mut check) = (stream.map_err(undecodable)?, RecordCheck::default());
+    while let Some(piece) = stream.next_piece().map_err(undecodable)? {
+        check_record_sizes(piece.payload(), limits.record_bytes_max)?;
+        check.take(piece, limits, |_| {})?;
+        check_record_size(stream.next_record_bytes(), limits.record_bytes_max)?;
+        if stream.next_record_bytes() > limits.decompressed_bytes_max {
+            return Err(undecodable(BatchError::TooLargeDecompressed(
+                limits.decompressed_bytes_max,
+            )));
+        } else if stream.next_record_bytes() > held_bytes_max {
+            return Ok(None);
         }
     }
-    Some(ValidBatch { view, max_timestamp: check.finish().ok()? }.correction())
+    Ok(Some(ValidBatch { view, max_timestamp: check.finish()? }.correction()))
 }
 
 /// What the limits of a topic depend on, of a batch that is valid in every other respect. So one
@@ -396,15 +404,19 @@ fn check_header(batch: &BatchView<'_>) -> Result<(), Rejected> {
 fn check_record_sizes(payload: &[u8], bytes_max: usize) -> Result<(), Rejected> {
     let mut rest = Cursor::new(payload);
     while let Ok(record) = rest.length().and_then(|size| rest.take(size)) {
-        if record.len() > bytes_max {
-            return Err(Rejected::invalid(format!(
-                "Invalid record size: {} bytes after decompression, and \
-                 max.decompressed.message.bytes is {bytes_max}.",
-                record.len()
-            )));
-        }
+        check_record_size(record.len(), bytes_max)?;
     }
     Ok(())
+}
+
+fn check_record_size(bytes: usize, bytes_max: usize) -> Result<(), Rejected> {
+    if bytes <= bytes_max {
+        return Ok(());
+    }
+    Err(Rejected::invalid(format!(
+        "Invalid record size: {bytes} bytes after decompression, and \
+         max.decompressed.message.bytes is {bytes_max}."
+    )))
 }
 
 /// Walks the records, and returns the largest of their timestamps.

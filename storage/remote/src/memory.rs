@@ -3,7 +3,7 @@
 
 use std::cell::{Cell, RefCell};
 
-use ringlane_reactor::{Loan, Reactor};
+use ringlane_reactor::Loan;
 
 use crate::pools::MemoryPools;
 
@@ -22,7 +22,6 @@ pub(crate) enum Transfer {
 
 /// One shard's view of that memory.
 pub(crate) struct Memory {
-    reactor: Reactor,
     pools: MemoryPools,
     /// Of all shards together.
     bytes_max: u64,
@@ -31,9 +30,8 @@ pub(crate) struct Memory {
 }
 
 impl Memory {
-    pub(crate) fn new(reactor: &Reactor, pools: MemoryPools, bytes_max: Option<u64>) -> Self {
+    pub(crate) fn new(pools: MemoryPools, bytes_max: Option<u64>) -> Self {
         Self {
-            reactor: reactor.clone(),
             pools,
             bytes_max: bytes_max.unwrap_or(u64::MAX),
             cache_use: RefCell::default(),
@@ -44,7 +42,7 @@ impl Memory {
     /// Waits until `bytes` are free for a `transfer`.
     pub(crate) async fn borrow(&self, transfer: Transfer, bytes: u64) -> Loan {
         let capacity = self.capacity(transfer);
-        self.pools.transfers[transfer as usize].borrow_whole(&self.reactor, bytes, capacity).await
+        self.pools.transfers[transfer as usize].claim_whole(bytes, capacity).granted().await
     }
 
     /// Returns the size at which several such transfers can overlap.
@@ -82,21 +80,15 @@ impl Memory {
 
 #[test]
 fn the_caches_that_are_in_use_share_their_memory() {
-    use ringlane_reactor::sim::{Options, Simulation};
-
-    let mut simulation = Simulation::new(Options::seed(1));
-    let host = simulation.host("broker", [10, 0, 0, 1].into(), 1);
-    simulation.block_on(host, async |reactor| {
-        let pools = MemoryPools::default();
-        let shards = [(); 4].map(|()| Memory::new(&reactor, pools.clone(), Some(64 << 20)));
-        let mib = || shards[0].scale(CACHE_BYTES_MAX) >> 20;
-        shards[0].set_cache_used(true);
-        assert_eq!(mib(), 24);
-        shards.iter().for_each(|shard| shard.set_cache_used(true));
-        assert_eq!(mib(), 6);
-        shards[0].withhold(50);
-        shards[3].set_cache_used(false);
-        assert_eq!(mib(), 4);
-        assert_eq!(Memory::new(&reactor, pools, None).scale(1000), 1000);
-    });
+    let pools = MemoryPools::default();
+    let shards = [(); 4].map(|()| Memory::new(pools.clone(), Some(64 << 20)));
+    let mib = || shards[0].scale(CACHE_BYTES_MAX) >> 20;
+    shards[0].set_cache_used(true);
+    assert_eq!(mib(), 24);
+    shards.iter().for_each(|shard| shard.set_cache_used(true));
+    assert_eq!(mib(), 6);
+    shards[0].withhold(50);
+    shards[3].set_cache_used(false);
+    assert_eq!(mib(), 4);
+    assert_eq!(Memory::new(pools, None).scale(1000), 1000);
 }

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use ringlane_batch::{Offset, TimestampMs};
-use ringlane_reactor::{Instant, Loan, Notify, OpenOptions, Reactor, SharedPool, Ticket};
+use ringlane_reactor::{Claim, Instant, Loan, Notify, OpenOptions, Reactor, SharedPool};
 
 use super::large_batches::Expander;
 use super::offset_map::OffsetMap;
@@ -91,7 +91,7 @@ pub struct Cleaner {
     /// How many cleaners use `pool`.
     cleaners: u64,
     /// Held while a round waits for its turn at `pool`.
-    ticket: RefCell<Option<Ticket>>,
+    claim: RefCell<Option<Claim>>,
     stats: Cell<CleanerStats>,
     decompression: Option<(SharedPool, u64)>,
     /// The memory of the key map and the buffers, during a round.
@@ -115,7 +115,7 @@ impl Cleaner {
             round_wanted_at: Cell::new(None),
             pool,
             cleaners: reactor.shard_count().into(),
-            ticket: RefCell::default(),
+            claim: RefCell::default(),
             stats: Cell::new(CleanerStats { dirty_ratio_max: 0.0, progressed_at: reactor.now() }),
             decompression: None,
             round_bytes: Cell::new(0),
@@ -167,7 +167,7 @@ impl Cleaner {
     fn backoff(&self) -> Duration {
         let (now, backoff) =
             (self.reactor.now(), Duration::from_millis(self.config.borrow().backoff_ms));
-        let backoff = match *self.ticket.borrow() {
+        let backoff = match *self.claim.borrow() {
             Some(_) => backoff.min(POSTPONEMENT_STEP),
             None => backoff,
         };
@@ -189,16 +189,11 @@ impl Cleaner {
         if due.is_empty() {
             self.note_progress();
         }
-        // The place is kept only while the dirtiest log waits.
-        let mut ticket = self.ticket.take();
+        // The claim is kept only while the dirtiest log waits.
+        let mut claim = self.claim.take();
         for job in due.iter().filter(|job| is_cleanable(&job.log)) {
-            let is_next = self.pool.is_next(ticket.as_ref());
-            let Some((map_bytes, _loan)) = self.borrow_map(job, is_next) else {
-                let place = || ticket.take().unwrap_or_else(|| self.pool.take_ticket());
-                self.ticket.borrow_mut().get_or_insert_with(place);
-                continue;
-            };
-            ticket = None;
+            let Some((map_bytes, _loan)) = self.borrow_map(job, &mut claim) else { continue };
+            claim = None;
             set_cleaner_running(&job.log, true);
             let cleaned = self.clean(job, map_bytes).await;
             set_cleaner_running(&job.log, false);
@@ -212,16 +207,23 @@ impl Cleaner {
 
     /// Returns the memory for the keys of `job`, unless it should wait for more. A quarter of the
     /// buffer is divided among the cleaners, so that small logs never wait for large ones.
-    fn borrow_map(&self, job: &Job, is_next: bool) -> Option<(u64, Loan)> {
+    fn borrow_map(&self, job: &Job, claim: &mut Option<Claim>) -> Option<(u64, Loan)> {
         let config = *self.config.borrow();
         let wanted = OffsetMap::bytes_for(job.dirty.keys_max(), config.load_factor);
         let own = config.dedupe_buffer_bytes / 4 / self.cleaners;
         let capacity = config.dedupe_buffer_bytes - own * self.cleaners;
-        let loan = self.pool.borrow(if is_next { wanted.saturating_sub(own) } else { 0 }, capacity);
+        let granted = claim.as_mut().and_then(Claim::try_take).inspect(|_| *claim = None);
+        let mut loan = granted.unwrap_or_else(|| self.pool.borrow(0, 0));
+        loan.resize(wanted.saturating_sub(own), capacity);
         let bytes = own + loan.amount();
         let is_short = bytes < wanted.min(own + capacity) / 2;
         let is_worth = job.dirty.is_worth_a_part(bytes as f64 / wanted as f64);
-        (!is_short || is_worth).then_some((bytes, loan))
+        if is_short && !is_worth {
+            let queue = || self.pool.claim_whole(wanted.saturating_sub(own), capacity);
+            self.claim.borrow_mut().get_or_insert_with(|| claim.take().unwrap_or_else(queue));
+            return None;
+        }
+        Some((bytes, loan))
     }
 
     /// Returns the cleaning job for a log, if it is due.

@@ -138,6 +138,6 @@ impl Expander {
         let codec = batch.codec().ok().filter(|codec| *codec != Codec::None)?;
         let of_codec = codec.stream_bytes(batch.payload());
         let bytes = of_codec.saturating_add(batch.len() + 3 * record_bytes);
-        Some(pool.borrow_whole(&Reactor::current(), bytes as u64, *capacity).await)
+        Some(pool.claim_whole(bytes as u64, *capacity).granted().await)
     }
 }

@@ -11,6 +11,7 @@ mod browser;
 mod clones;
 #[cfg(test)]
 mod contradictions;
+mod crowding;
 mod disks;
 mod endpoints;
 mod growing;

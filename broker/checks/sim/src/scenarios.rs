@@ -16,6 +16,7 @@ mod foreign_directories;
 mod groups_are_loaded;
 mod half_closed;
 mod many_shards;
+mod memory_is_granted_in_order;
 mod moved_after_a_crash;
 mod moved_between_directories;
 mod offline_log_is_kept;

@@ -11,8 +11,7 @@ const FILES_MAX: usize = 10;
 
 /// Crates with a larger cycle, and how many files it has. Entries are lowered and removed, never
 /// raised or added.
-const RATCHET: &[(&str, usize)] =
-    &[("bench-harness", 11), ("broker", 13), ("controller", 14), ("storage", 21)];
+const RATCHET: &[(&str, usize)] = &[("bench-harness", 11), ("broker", 13), ("controller", 14)];
 
 type Path<'a> = Vec<&'a str>;
 

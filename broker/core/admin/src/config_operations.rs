@@ -1,5 +1,7 @@
 //! The operations of IncrementalAlterConfigs, and what they do to a list.
 
+use std::collections::BTreeMap;
+
 /// What to do with a key.
 pub(crate) const SET: i8 = 0;
 pub(crate) const DELETE: i8 = 1;
@@ -17,12 +19,16 @@ pub(crate) fn not_a_list(operation: i8, key: &str) -> String {
 /// too, for the check of the whole value to refuse.
 pub(crate) fn altered_list(current: &str, operation: i8, words: &str) -> String {
     let mut list: Vec<&str> = current.split(',').filter(|word| !word.is_empty()).collect();
-    for word in java_split(words) {
-        match list.iter().position(|own| *own == word) {
-            None if operation == APPEND => list.push(word),
-            Some(at) if operation == SUBTRACT => drop(list.remove(at)),
-            _ => {}
-        }
+    let mut counts = BTreeMap::<&str, usize>::new();
+    if operation == APPEND {
+        counts.extend(list.iter().map(|word| (*word, 1)));
+        list.extend(java_split(words).into_iter().filter(|word| counts.insert(word, 1).is_none()));
+    } else {
+        // Each word removes its first occurrence.
+        java_split(words).into_iter().for_each(|word| *counts.entry(word).or_default() += 1);
+        list.retain(|word| {
+            counts.get_mut(word).filter(|left| **left > 0).map(|left| *left -= 1).is_none()
+        });
     }
     list.join(",")
 }

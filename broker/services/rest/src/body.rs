@@ -11,7 +11,7 @@ use ringlane_reactor::Reactor;
 
 use crate::budget::{Account, Charge};
 use crate::error::{self, Error, Result};
-use crate::waiting::Lines;
+use crate::waiting;
 
 /// The rest of a refused body is read for as long as it arrives at this rate.
 const DISCARD_BYTES_PER_SECOND_MIN: usize = 16 << 10;
@@ -128,7 +128,7 @@ impl Body {
     /// Only bytes that have arrived are counted, so that a header alone takes nothing from others.
     pub(crate) async fn read(
         &mut self,
-        (lines, account): (&Lines, &Account),
+        account: &Account,
         bytes_max: usize,
     ) -> Result<(Vec<u8>, Charge)> {
         let len_bytes = self.raw.remaining();
@@ -138,13 +138,13 @@ impl Body {
         let (mut all, mut charge) = (Vec::new(), account.force(0));
         if len_bytes != Some(0) {
             // While it waits here, most of the body stays with its sender.
-            lines.grow_reading(&mut charge, 0, len_bytes).await?;
+            waiting::grow_reading(&mut charge, 0, len_bytes).await?;
         }
         while let Some(chunk) = self.chunk().await? {
             if all.len() + chunk.len() > bytes_max {
                 return Err(too_large(bytes_max));
             }
-            lines.grow_reading(&mut charge, chunk.len(), len_bytes).await?;
+            waiting::grow_reading(&mut charge, chunk.len(), len_bytes).await?;
             all.extend_from_slice(&chunk);
         }
         Ok((all, charge))

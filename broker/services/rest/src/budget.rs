@@ -10,12 +10,13 @@
 //! ones could fill a budget and wait for each other. Therefore one at a time may overdraw it.
 
 use std::net::IpAddr;
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use ringlane_client::{Throttles, murmur2};
+use ringlane_reactor::{Claim, SharedNotify, SharedPool};
 
 use crate::error::{self, Error, Result};
 
@@ -73,6 +74,8 @@ pub(crate) struct Budget {
     by_topic: Box<[AtomicUsize]>,
     sources: Box<[Source]>,
     next_ticket: AtomicU64,
+    /// Notified when a charge shrinks, or leaves its stage.
+    room: SharedNotify,
     /// What the connections of the requests that wait have read ahead, at most.
     waiting_bytes: AtomicUsize,
     is_overdrawn: AtomicBool,
@@ -86,9 +89,10 @@ pub(crate) struct Budget {
 }
 
 /// The requests of one caller to one topic.
+#[derive(Default)]
 struct Source {
-    /// The lowest ticket that is known to wait, on any shard.
-    first_ticket: AtomicU64,
+    /// The turn of the charges that wait. Most sources never need one.
+    turn: OnceLock<SharedPool>,
     /// The charges that are complete, and so will end without more room.
     settled: AtomicUsize,
 }
@@ -182,13 +186,13 @@ impl Budget {
     ) -> Arc<Self> {
         let counters = || std::iter::repeat_with(AtomicUsize::default).take(SLOTS).collect();
         let (used, by_caller, by_topic) = (AtomicUsize::new(0), counters(), counters());
-        let source = || Source { first_ticket: NO_TICKET.into(), settled: 0.into() };
         Arc::new(Self {
             used,
             by_caller,
             by_topic,
-            sources: std::iter::repeat_with(source).take(SOURCES).collect(),
+            sources: std::iter::repeat_with(Source::default).take(SOURCES).collect(),
             next_ticket: 0.into(),
+            room: SharedNotify::default(),
             waiting_bytes: 0.into(),
             is_overdrawn: false.into(),
             settled: 0.into(),
@@ -210,12 +214,8 @@ impl Account {
         Self { topic_slot: Some(slot_of(topic)), ..self.clone() }
     }
 
-    fn source_slot(&self) -> usize {
-        (self.slot * SLOTS + self.topic_slot.unwrap_or(0)) % SOURCES
-    }
-
     fn source(&self) -> &Source {
-        &self.budget.sources[self.source_slot()]
+        &self.budget.sources[(self.slot * SLOTS + self.topic_slot.unwrap_or(0)) % SOURCES]
     }
 
     /// Admits a request that holds `read_ahead_bytes` while it waits, unless too many wait already.
@@ -226,9 +226,9 @@ impl Account {
         (read_ahead_bytes == 0 || before + read_ahead_bytes <= bytes_max).then_some(seat)
     }
 
-    /// Names the line in which its charges wait.
-    pub(crate) fn line(&self) -> (usize, usize) {
-        (Arc::as_ptr(&self.budget).addr(), self.source_slot())
+    /// Waits until `has_grown` returns true. It is called whenever the budget may have more room.
+    pub(crate) async fn wait_until(&self, has_grown: impl FnMut() -> bool) {
+        self.budget.room.wait_until(has_grown).await;
     }
 
     pub(crate) fn take(&self, amount: usize) -> Result<Charge> {
@@ -295,13 +295,15 @@ impl Charge {
         self.account.check_room(amount).map(|()| self.set(self.amount + amount))
     }
 
-    /// Grows if it has room and no earlier charge of its source waits, or if it is overdrawing.
+    /// Grows if it is overdrawing, or has room. While others of its source wait, it must have had
+    /// its turn before.
     pub(crate) fn grow_in_turn(&mut self, amount: usize) -> Result<()> {
         if self.stage == Stage::Overdrawing {
             self.set(self.amount + amount);
             return Ok(());
         }
-        if self.ticket > self.account.source().first_ticket.load(Relaxed) {
+        let turn = self.account.source().turn.get();
+        if self.ticket == NO_TICKET && turn.is_some_and(|turn| turn.lent() > 0) {
             let Budget { noun, advice, .. } = &*self.account.budget;
             let problem = format!("Limit reached: earlier requests wait for {noun}. {advice}");
             return Err(Error::new(error::TOO_MANY, problem));
@@ -309,23 +311,20 @@ impl Charge {
         self.grow(amount)
     }
 
-    /// Returns its place in the order of all that wait.
-    pub(crate) fn ticket(&mut self) -> u64 {
+    /// Queues for the turn of its source, before the charges that first waited later.
+    pub(crate) fn queue(&mut self) -> Claim {
         if self.ticket == NO_TICKET {
             self.ticket = self.account.budget.next_ticket.fetch_add(1, Relaxed);
         }
-        self.ticket
+        self.account.source().turn.get_or_init(SharedPool::default).claim_turn(self.ticket)
     }
 
-    /// Like [`Self::grow_in_turn`], and holds back later charges of its source until
-    /// [`Self::stop_waiting`]. It overdraws unless a complete request of its source is about to
-    /// make room. So the bodies for an offline topic do not get beyond their limit one by one.
-    pub(crate) fn grow_waiting(&mut self, amount: usize) -> Result<()> {
-        let (ticket, Account { budget, .. }) = (self.ticket(), &self.account);
-        let source = self.account.source();
-        let is_first = source.first_ticket.fetch_min(ticket, Relaxed) >= ticket;
-        if is_first
-            && !self.account.has_room(amount)
+    /// Like [`Self::grow_in_turn`], for the holder of the turn. It overdraws unless a complete
+    /// request of its source is about to make room. So the bodies for an offline topic do not get
+    /// beyond their limit one by one.
+    pub(crate) fn grow_as_first(&mut self, amount: usize) -> Result<()> {
+        let (budget, source) = (&self.account.budget, self.account.source());
+        if !self.account.has_room(amount)
             && source.settled.load(Relaxed) == 0
             && (budget.used() <= budget.total_max || budget.settled.load(Relaxed) == 0)
             && !budget.is_overdrawn.swap(true, Relaxed)
@@ -333,12 +332,6 @@ impl Charge {
             self.enter(Stage::Overdrawing);
         }
         self.grow_in_turn(amount)
-    }
-
-    /// Lets later charges of its source pass. Those that still wait announce themselves again.
-    pub(crate) fn stop_waiting(&self) {
-        let first = &self.account.source().first_ticket;
-        _ = first.compare_exchange(self.ticket, NO_TICKET, Relaxed, Relaxed);
     }
 
     /// Says that it grows no more.
@@ -355,13 +348,17 @@ impl Charge {
 
     fn enter(&mut self, stage: Stage) {
         let counts = [&self.account.source().settled, &self.account.budget.settled];
-        match std::mem::replace(&mut self.stage, stage) {
+        let before = std::mem::replace(&mut self.stage, stage);
+        match before {
             Stage::Growing => {}
             Stage::Overdrawing => self.account.budget.is_overdrawn.store(false, Relaxed),
             Stage::Settled => counts.iter().for_each(|count| _ = count.fetch_sub(1, Relaxed)),
         }
         if stage == Stage::Settled {
             counts.iter().for_each(|count| _ = count.fetch_add(1, Relaxed));
+        }
+        if before != Stage::Growing {
+            self.account.budget.room.notify_all();
         }
     }
 
@@ -375,6 +372,9 @@ impl Charge {
             if let Some(slot) = topic_slot {
                 budget.by_topic[*slot].fetch_add(change, Relaxed);
             }
+        }
+        if change.cast_signed() < 0 {
+            budget.room.notify_all();
         }
     }
 }
@@ -442,14 +442,13 @@ mod tests {
         let account = Budgets::within(600, 0, 0).accounts("one").bytes.for_topic("logs");
         let [mut first, mut second] = [50, 50].map(|bytes| account.take(bytes).unwrap());
         assert!(first.grow_in_turn(30).is_err());
-        assert!(first.grow_waiting(30).is_ok());
-        first.stop_waiting();
-        assert!(first.grow_in_turn(500).is_ok() && second.grow_waiting(10).is_err());
+        assert!(first.grow_as_first(30).is_ok());
+        let turn = second.queue();
+        assert!(first.grow_in_turn(500).is_ok() && second.grow_as_first(10).is_err());
         drop(first);
         assert!(account.force(0).grow_in_turn(1).is_err(), "the second waits");
-        assert!(second.grow_waiting(500).is_ok());
-        second.stop_waiting();
-        drop(second);
+        assert!(second.grow_as_first(500).is_ok());
+        drop((turn, second));
         assert!(account.force(0).grow_in_turn(1).is_ok());
     }
 
@@ -458,11 +457,10 @@ mod tests {
         let account = Budgets::within(600, 0, 0).accounts("one").bytes;
         let [mut stuck, mut next, mut other] =
             ["offline", "offline", "healthy"].map(|topic| account.for_topic(topic).force(0));
-        assert!(stuck.grow_waiting(150).is_ok());
-        stuck.stop_waiting();
+        assert!(stuck.grow_as_first(150).is_ok());
         stuck.settle();
-        assert!(next.grow_waiting(1).is_err());
-        assert!(other.grow_waiting(150).is_ok());
+        assert!(next.grow_as_first(1).is_err());
+        assert!(other.grow_as_first(150).is_ok());
     }
 
     #[test]
@@ -470,11 +468,11 @@ mod tests {
         let account = Budgets::within(600, 0, 0).accounts("one").bytes;
         let _unread_responses = account.force(300);
         let [mut first, mut second] = ["a", "b"].map(|topic| account.for_topic(topic).force(0));
-        assert!(first.grow_waiting(10).is_ok());
+        assert!(first.grow_as_first(10).is_ok());
         first.settle();
-        assert!(second.grow_waiting(10).is_err());
+        assert!(second.grow_as_first(10).is_err());
         drop(first);
-        assert!(second.grow_waiting(10).is_ok());
+        assert!(second.grow_as_first(10).is_ok());
     }
 
     #[test]

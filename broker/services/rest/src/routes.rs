@@ -348,7 +348,7 @@ impl Proxy {
         group: &str,
         path: &[&str],
     ) -> Result<(Reply, Option<OneshotSender<()>>)> {
-        let room = (&self.service.lines, &caller.accounts.bytes);
+        let room = &caller.accounts.bytes;
         let (body, mut charge) = incoming.read(room, CONSUMER_BODY_BYTES_MAX).await?;
         if !body.is_empty() {
             charge.settle();

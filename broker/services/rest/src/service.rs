@@ -15,7 +15,6 @@ use crate::error::{self, Error, Result};
 use crate::host::{Config, Host, Identity};
 use crate::partitioners::Partitioners;
 use crate::schemas::Schemas;
-use crate::waiting::Lines;
 use crate::writer::{SHARED_ADDRESS, Writer, Writers};
 
 /// Converting this much takes some tens of microseconds.
@@ -34,7 +33,6 @@ pub(crate) struct Service {
     pub(crate) partitioners: Partitioners,
     pub(crate) schemas: Schemas,
     pub(crate) budgets: Budgets,
-    pub(crate) lines: Lines,
     pub(crate) deliveries: DeliveryCounts,
     /// A batch's size as JSON is known only afterwards, so few are rendered at a time.
     pub(crate) rendering: Semaphore,
@@ -58,7 +56,6 @@ impl Service {
             partitioners: Partitioners::default(),
             schemas: Schemas::new(reactor, host.clone(), config.registry.clone()),
             budgets: config.budgets.clone().unwrap_or_else(own),
-            lines: Lines::new(reactor),
             deliveries: DeliveryCounts::default(),
             rendering: Semaphore::new(2),
             shutdown: Shutdown::default(),

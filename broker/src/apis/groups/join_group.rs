@@ -11,7 +11,7 @@ use ringlane_wire::messages::join_group::{
 
 use crate::apis::{Handled, Request, Started, groups};
 
-pub(crate) async fn handle(request: Request) -> Handled {
+pub(crate) async fn handle(mut request: Request) -> Handled {
     let asked = {
         let message: JoinGroupRequest = request.decode()?;
         if let Err(error_code) = request.require(Operation::Read, Resource::group(message.group_id))
@@ -20,10 +20,9 @@ pub(crate) async fn handle(request: Request) -> Handled {
         }
         join_request(&request, &message)
     };
+    request.release_frame();
     Ok(Started::Waiting(Box::pin(async move {
-        // The subscription counts as the group's state from here on. As a request it would take the
-        // room that the other members need to join.
-        request.held.set(0);
+        request.held.assert_holds_nothing();
         let group_id = asked.group_id.clone();
         let answer = groups::ask(&request.shard, &group_id, move |groups, token, now| {
             groups.join(&JoinRequest { token, ..asked }, now)

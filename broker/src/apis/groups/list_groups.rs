@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use ringlane_acl::{Operation, Resource};
 use ringlane_coordinator::group::{self, Effects};
+use ringlane_sorted::SortedMap;
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup};
 
@@ -46,10 +47,15 @@ pub(crate) async fn handle(request: Request) -> Handled {
 fn list_here(shard: &Shard, states: &[String], types: &[String]) -> Listed {
     let states: Vec<&str> = states.iter().map(String::as_str).collect();
     let types: Vec<&str> = types.iter().map(String::as_str).collect();
-    let mut all = Vec::new();
+    // A filter may be long, and groups have few states and types.
+    let (mut all, mut verdicts) = (Vec::new(), SortedMap::new());
+    let mut matches = |group: &group::GroupSummary| {
+        let kind = (group.state, group.group_type.as_str());
+        *verdicts.entry(kind).or_insert_with(|| group.matches(&states, &types))
+    };
     for coordinator in shard.groups.all() {
         match coordinator.with(|groups, _| (groups.summaries(), Effects::default())) {
-            Ok(listed) => all.extend(listed.into_iter().filter(|it| it.matches(&states, &types))),
+            Ok(listed) => all.extend(listed.into_iter().filter(&mut matches)),
             Err(ErrorCode::NOT_COORDINATOR) => {}
             Err(error_code) => return Err(error_code),
         }

@@ -10,7 +10,7 @@ use crate::apis::{Handled, Request, Started, groups};
 /// The first version in which a member must say its protocol (KIP-559).
 const PROTOCOL_FROM: i16 = 5;
 
-pub(crate) async fn handle(request: Request) -> Handled {
+pub(crate) async fn handle(mut request: Request) -> Handled {
     let asked = {
         let message: SyncGroupRequest = request.decode()?;
         let names_protocol = message.protocol_type.is_some() && message.protocol_name.is_some();
@@ -23,7 +23,9 @@ pub(crate) async fn handle(request: Request) -> Handled {
         }
         sync_request(&request, &message)
     };
+    request.release_frame();
     Ok(Started::Waiting(Box::pin(async move {
+        request.held.assert_holds_nothing();
         let group_id = asked.group_id.clone();
         let answer = groups::ask(&request.shard, &group_id, move |groups, token, now| {
             groups.sync(&SyncRequest { token, ..asked }, now)

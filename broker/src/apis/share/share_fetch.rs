@@ -52,14 +52,16 @@ struct Fetch {
     memory: Option<MemoryReservation>,
 }
 
-pub(crate) async fn handle(request: Request) -> Handled {
+pub(crate) async fn handle(mut request: Request) -> Handled {
     let message: ShareFetchRequest = request.decode()?;
-    match begin(&request, &message).await {
+    let (begun, max_wait) = (begin(&request, &message).await, max_wait(&message));
+    request.release_frame();
+    match begun {
         Ok((fetch, applied)) => Ok(Started::Waiting(Box::pin(fetch.run(request, applied)))),
         Err(error_code) => {
             if error_code == ErrorCode::SHARE_SESSION_LIMIT_REACHED {
                 // As in Kafka, so that the client does not spin.
-                request.shard.reactor.sleep(max_wait(&message)).await;
+                request.shard.reactor.sleep(max_wait).await;
             }
             request.answer(&ShareFetchResponse { error_code, ..Default::default() })
         }
@@ -193,6 +195,8 @@ impl Fetch {
                     return;
                 }
             }
+            self.memory = None;
+            request.held.assert_holds_nothing();
             let readable = queues::wait(shard, self.plan(request));
             let ending = &request.peer.ending;
             let timeout =
@@ -269,8 +273,8 @@ impl Fetch {
 
     /// Visits one shard after the other, because they share the limits of the fetch.
     async fn acquire(&mut self, request: &Request, visits: Vec<Visit>) {
-        let (shard, account) = (&request.shard, request.held.account());
-        let memory = account.hold(&shard.reactor, self.demand.bytes, LEAST_BYTES).await;
+        let shard = &request.shard;
+        let memory = request.held.for_response(self.demand.bytes, LEAST_BYTES).await;
         let mut demand =
             Demand { bytes: self.demand.bytes.min(memory.bytes()), ..self.demand.clone() };
         // With TLS, a span saves only memory, at the price of a second read.

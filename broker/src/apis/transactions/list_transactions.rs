@@ -1,5 +1,6 @@
 //! ListTransactions (KIP-664, KIP-994, KIP-1152): the transactional ids that this broker coordinates.
 
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use regex::Regex;
@@ -40,9 +41,16 @@ pub(crate) async fn handle(request: Request) -> Handled {
         return request
             .answer(&ListTransactionsResponse { unknown_state_filters, ..Default::default() });
     }
+    // Each transaction is compared with these. One unknown state stands for all.
+    let mut states = BTreeSet::from_iter(message.state_filters.iter().copied());
+    unknown_state_filters.iter().for_each(|state| _ = states.remove(state));
+    let states = states.iter().chain(unknown_state_filters.first());
+    let mut producer_ids =
+        Vec::from_iter(message.producer_id_filters.iter().map(|id| ProducerId(*id)));
+    producer_ids.sort_unstable();
     let wanted = Wanted {
-        states: message.state_filters.iter().map(|state| (*state).to_owned()).collect(),
-        producer_ids: message.producer_id_filters.iter().map(|id| ProducerId(*id)).collect(),
+        states: states.map(|state| (*state).to_owned()).collect(),
+        producer_ids,
         duration_ms: Some(message.duration_filter).filter(|duration_ms| *duration_ms >= 0),
         pattern,
     };

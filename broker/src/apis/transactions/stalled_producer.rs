@@ -24,10 +24,10 @@ pub(super) fn watch(request: &Request) {
     if !is_recent || !request.peer.software.borrow().is_librdkafka() {
         return;
     }
-    let account = request.held.account().clone();
+    let Some(activity) = request.peer.activity.borrow().upgrade() else { return };
     let close = async move {
         reactor.sleep(SILENCE_MAX).await;
-        account.close_if_silent(reactor.now(), SILENCE_MAX / 2);
+        activity.close_if_silent(reactor.now(), SILENCE_MAX / 2);
     };
     request.peer.stall_timer.replace(Some(request.shard.reactor.spawn(Queue::Client, close)));
 }

@@ -147,7 +147,7 @@ async fn publish(shard: &Rc<Shard>, successors: SortedSet<BrokerId>) {
         shard.cluster.isolation.set(successors.clone());
         if shard.cluster.isolation.is_isolated() {
             // Waiting produces, fetches and joins would keep their clients until they time out.
-            shard.clients.memory.close_established("this broker is cut off from the cluster");
+            shard.clients.open.close_established("this broker is cut off from the cluster");
         }
         std::future::ready(())
     };

@@ -5,6 +5,7 @@
 //! discards the incomplete frame. Its next fetch gets the error.
 
 use std::io;
+use std::mem::take;
 
 use bytes::Bytes;
 use ringlane_reactor::Part;
@@ -12,7 +13,7 @@ use ringlane_storage::{SpanPiece, SpanReader};
 
 use super::{Connection, write};
 use crate::apis::Section;
-use crate::shard::memory::MemoryReservation;
+use crate::shard::memory::{MemoryReservation, Pool};
 
 /// How much is read, checked or sent before other tasks may run. It stays in the L2 cache.
 const PIECE_BYTES_MAX: usize = 256 * 1024;
@@ -37,7 +38,7 @@ pub(super) async fn send(
         Section::Bytes(bytes) => bytes.len(),
         Section::Span(_) => 0,
     });
-    let _held = connection.account.take(in_memory.sum());
+    let _held = connection.account.take(Pool::Responses, in_memory.sum());
     if !earlier.is_empty() {
         super::send(connection, earlier).await?;
     }
@@ -88,12 +89,15 @@ impl Sender<'_> {
     /// Reserves the memory of a piece, unless it has some, and returns the size of that piece.
     async fn reserve(&mut self) -> usize {
         let Connection { shard, account, stream, .. } = self.connection;
-        if self.memory.is_none() {
-            account.wait_for_sends(&shard.reactor).await;
-        }
         let copies = 1 + usize::from(stream.is_encrypted());
-        let take = || account.take_available(copies * PIECE_BYTES_MAX, copies * PIECE_BYTES_MIN);
-        self.memory.get_or_insert_with(take).bytes() / copies
+        if self.memory.is_none() {
+            // The responses that wait here may be what fills their pool.
+            self.memory = Some(match shard.clients.memory.available(copies * PIECE_BYTES_MAX) {
+                bytes if bytes >= copies * PIECE_BYTES_MIN => account.take(Pool::Responses, bytes),
+                _ => account.acquire(Pool::Pieces, copies * PIECE_BYTES_MIN).await,
+            });
+        }
+        self.memory.as_ref().map_or(0, MemoryReservation::bytes) / copies
     }
 
     /// Returns how much may be read next, where that is best a whole batch of `batch_bytes`.
@@ -101,14 +105,15 @@ impl Sender<'_> {
         let room = self.reserve().await - self.gathered_bytes;
         let wanted = batch_bytes.filter(|bytes| (room + 1..=BATCH_BYTES_MAX).contains(bytes));
         let Some(wanted) = wanted else { return room };
-        let memory = self.connection.account.take_available(wanted, 0);
-        self.batch_memory = Some(memory).filter(|memory| memory.bytes() == wanted);
+        let Connection { shard, account, .. } = self.connection;
+        let has_room = shard.clients.memory.available(wanted) == wanted;
+        self.batch_memory = has_room.then(|| account.take(Pool::Responses, wanted));
         if self.batch_memory.is_some() { wanted } else { room }
     }
 
     async fn flush(&mut self) -> io::Result<()> {
         let parts = self.gathered.drain(..).map(Part::from).collect();
-        let written = write(self.connection, parts, std::mem::take(&mut self.gathered_bytes)).await;
+        let written = write(self.connection, parts, take(&mut self.gathered_bytes)).await;
         (self.memory, self.batch_memory) = (None, None);
         written
     }
@@ -168,18 +173,25 @@ impl Sender<'_> {
             return self.flush().await;
         }
         let Connection { shard, stream, .. } = self.connection;
-        shard.metrics.bytes_sent.add(std::mem::take(&mut self.gathered_bytes) as u64);
-        let parts = std::mem::take(&mut self.gathered);
-        self.while_sending(stream.write_ahead(parts)).await
+        let (parts, bytes) = (take(&mut self.gathered), take(&mut self.gathered_bytes));
+        shard.metrics.bytes_sent.add(bytes as u64);
+        self.while_sending(async { stream.write_ahead(parts).await.map(|()| bytes) })
+            .await
+            .map(drop)
     }
 
     /// Only the time of a `write` counts as a wait for the client, not that of a read.
-    async fn while_sending<T>(&self, write: impl Future<Output = T>) -> T {
-        let Connection { shard, account, .. } = self.connection;
-        account.set_sending(true);
+    async fn while_sending(
+        &self,
+        write: impl Future<Output = io::Result<usize>>,
+    ) -> io::Result<usize> {
+        let Connection { shard, activity, .. } = self.connection;
+        activity.set_sending(true);
         let written = write.await;
-        account.set_sending(false);
-        account.progressed(shard.reactor.coarse_now());
+        activity.set_sending(false);
+        if matches!(written, Ok(1..)) {
+            activity.progressed(shard.reactor.coarse_now());
+        }
         written
     }
 }

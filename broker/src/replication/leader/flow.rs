@@ -3,10 +3,11 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
+use std::future::poll_fn;
 use std::time::Duration;
 
 use ringlane_isr::{Sent, Window, WindowLimits};
-use ringlane_reactor::{Instant, Notified, Notify};
+use ringlane_reactor::{Instant, Notify, race};
 
 use super::frame_size::FrameSize;
 use super::turns::Turns;
@@ -70,11 +71,6 @@ impl<'a> Flow<'a> {
         self.frame_size.get().is_queued && self.frame_bytes() < bytes
     }
 
-    /// Completes at the next receipt.
-    pub(super) fn acknowledged(&self) -> Notified {
-        self.acknowledged.notified()
-    }
-
     /// Waits until the stream's window has room for a piece. Returns how large that may be.
     pub(super) async fn room(&self) -> usize {
         if self.window.borrow().room() < PIECE_BYTES_MIN {
@@ -127,17 +123,23 @@ impl<'a> Flow<'a> {
         bytes
     }
 
-    /// Queues for `bytes` of history. Returns when to ask again, or `None` if they may be sent.
-    pub(super) fn ask_for_turn(&self, bytes: usize) -> Option<Duration> {
-        let now = self.shard.reactor.coarse_now();
-        let pause = self.turns.borrow_mut().ask(bytes, now);
+    /// Queues for `bytes` of history. Returns whether they may be sent.
+    pub(super) fn ask_for_turn(&self, bytes: usize) -> bool {
+        let has_turn = self.turns.borrow_mut().ask(bytes);
         self.asked.notify_all();
-        match (pause, self.waits_since.take()) {
-            (Some(_), since) => self.waits_since.set(since.or(Some(now))),
-            (None, Some(since)) => self.count_history_wait(since),
-            (None, None) => {}
+        match (has_turn, self.waits_since.take()) {
+            (false, since) => self.waits_since.set(since.or(Some(self.shard.reactor.coarse_now()))),
+            (true, Some(since)) => self.count_history_wait(since),
+            (true, None) => {}
         }
-        pause
+        has_turn
+    }
+
+    /// Waits for that turn, or until `other` completes.
+    pub(super) async fn wait_for_turn(&self, other: impl Future) {
+        self.turns.borrow_mut().is_awaited = true;
+        race(poll_fn(|cx| self.turns.borrow().poll_turn(cx)), other).await;
+        self.turns.borrow_mut().is_awaited = false;
     }
 
     /// Notes that this history has added `bytes` to a frame.
@@ -159,7 +161,7 @@ impl<'a> Flow<'a> {
             let before = (self.received.get(), self.waits_since.get());
             self.shard.reactor.sleep(STALL_TIME).await;
             if (self.received.get(), self.waits_since.get()) == before {
-                self.turns.borrow_mut().give_up(self.shard.reactor.now());
+                self.turns.borrow_mut().give_up();
             }
         }
     }

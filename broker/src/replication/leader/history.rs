@@ -4,7 +4,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 
-use ringlane_reactor::Notify;
+use ringlane_reactor::{Loan, Notify};
 use ringlane_sorted::SortedMap;
 
 use super::feed::Feed;
@@ -14,13 +14,12 @@ use crate::partition::PartitionKey;
 use crate::replication::errors::Cause;
 use crate::replication::message::LeaderFrame;
 use crate::shard::replication::Header;
-use crate::shard::replication::follower_links::{Line, Place};
 
 /// The reader pauses once so many bytes wait to be sent, or a frame of them.
 const AHEAD_BYTES: usize = 1 << 20;
 
 /// What a read counts as until its size is known: about the largest batch by default.
-const READ_BYTES: usize = 1 << 20;
+const READ_BYTES: u64 = 1 << 20;
 
 /// A subscription, and the result of a read for it.
 type Fetched = (Header, Result<Read, Cause>);
@@ -31,7 +30,7 @@ pub(super) struct History {
     /// Those that are queued, being read or fetched, and whether each has become ready again.
     members: RefCell<SortedMap<PartitionKey, bool>>,
     queue: RefCell<VecDeque<PartitionKey>>,
-    fetched: RefCell<VecDeque<(Fetched, Place)>>,
+    fetched: RefCell<VecDeque<(Fetched, Loan)>>,
     fetched_bytes: Cell<usize>,
     changed: Notify,
 }
@@ -50,13 +49,13 @@ impl History {
 
     /// Returns the size of the oldest read, if there is one.
     pub(super) fn next_bytes(&self) -> Option<usize> {
-        self.fetched.borrow().front().map(|(_, place)| place.bytes())
+        self.fetched.borrow().front().map(|(_, loan)| loan.amount() as usize)
     }
 
     /// Adds the oldest read to `frame`, and ends its partition's turn.
     pub(super) fn put_next(&self, feed: &Feed, frame: &mut LeaderFrame) {
-        let Some(((header, read), place)) = self.fetched.borrow_mut().pop_front() else { return };
-        self.fetched_bytes.update(|bytes| bytes - place.bytes());
+        let Some(((header, read), loan)) = self.fetched.borrow_mut().pop_front() else { return };
+        self.fetched_bytes.update(|bytes| bytes - loan.amount() as usize);
         feed.put_read(header, read, frame);
         self.end_turn(feed, header.key);
         self.changed.notify_all();
@@ -80,25 +79,20 @@ impl History {
                 self.changed.notified().await;
                 continue;
             };
-            let mut place = Place::join(&flow.link, Line::Read, READ_BYTES);
-            let mut waits_since = None;
-            while let Some(pause) = place.pause(shard.replication.follower_links.read_ahead_bytes())
-            {
-                waits_since.get_or_insert(shard.reactor.coarse_now());
-                shard.reactor.sleep(pause).await;
-            }
-            if let Some(since) = waits_since {
-                flow.count_history_wait(since);
-            }
+            let capacity = shard.replication.follower_links.read_ahead_bytes() as u64;
+            let claim = flow.link.with(|link| link.reading.clone()).claim(READ_BYTES, capacity);
+            let began = shard.reactor.coarse_now();
+            let mut loan = claim.granted().await;
+            flow.count_history_wait(began);
             match feed.find(key).and_then(|current| Some((current.next()?, current))) {
                 Some((next, current)) => {
                     let read = match feed.subscribed(&current) {
                         Ok(led) => feed.read(led, next, flow.frame_bytes(), purpose).await,
                         Err(cause) => Err(cause),
                     };
-                    place.resize(read.as_ref().map_or(0, Read::len));
-                    self.fetched_bytes.update(|bytes| bytes + place.bytes());
-                    self.fetched.borrow_mut().push_back(((current.header, read), place));
+                    loan.force(read.as_ref().map_or(0, Read::len) as u64);
+                    self.fetched_bytes.update(|bytes| bytes + loan.amount() as usize);
+                    self.fetched.borrow_mut().push_back(((current.header, read), loan));
                     feed.behind.wake();
                 }
                 None => self.end_turn(feed, key),

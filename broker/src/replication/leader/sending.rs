@@ -21,7 +21,7 @@ const NARROW_BYTES: usize = FRAME_BYTES / 4;
 
 /// Sends until the link fails.
 pub(super) async fn send(feed: &Feed, link: &Link, flow: &Flow<'_>) {
-    let mut sender = Sender { feed, flow, shares: Shares::default(), history_pause: None };
+    let mut sender = Sender { feed, flow, shares: Shares::default(), lacks_turn: false };
     let send = async {
         let mut unsent_max = 0;
         loop {
@@ -53,8 +53,8 @@ struct Sender<'a> {
     feed: &'a Feed,
     flow: &'a Flow<'a>,
     shares: Shares,
-    /// While history waits for its turn: when to ask again.
-    history_pause: Option<Duration>,
+    /// History waits for its turn.
+    lacks_turn: bool,
 }
 
 impl Sender<'_> {
@@ -86,14 +86,17 @@ impl Sender<'_> {
                 return frame;
             }
             let is_empty = frame.len() + feed.open.borrow().len() == 0;
-            if is_empty && self.history_pause.is_none() {
+            if is_empty && !self.lacks_turn {
                 notified.await;
                 continue;
             }
             let now = shard.reactor.coarse_now();
             let due = (!is_empty).then(|| *deadline.get_or_insert(now + HIGH_WATERMARK_DELAY));
-            if let Some(pause) = self.history_pause {
-                race(race(notified, self.flow.acknowledged()), shard.reactor.sleep(pause)).await;
+            if self.lacks_turn {
+                match due.map(|due| shard.reactor.sleep_until(due)) {
+                    Some(due) => self.flow.wait_for_turn(race(notified, due)).await,
+                    None => self.flow.wait_for_turn(notified).await,
+                }
                 if due.is_some_and(|due| shard.reactor.now() >= due) {
                     return frame;
                 }
@@ -108,8 +111,8 @@ impl Sender<'_> {
     /// Returns the class to serve next.
     fn choose(&mut self) -> Option<Class> {
         let feed = self.feed;
-        self.history_pause = self.yielding_bytes().and_then(|bytes| self.flow.ask_for_turn(bytes));
-        let has_history = self.history_pause.is_none() && feed.history.next_bytes().is_some();
+        self.lacks_turn = self.yielding_bytes().is_some_and(|bytes| !self.flow.ask_for_turn(bytes));
+        let has_history = !self.lacks_turn && feed.history.next_bytes().is_some();
         self.shares.choose(|class| match class {
             Class::Pushed => feed.open.borrow().is_urgent(),
             Class::Behind => !feed.behind.is_empty(),

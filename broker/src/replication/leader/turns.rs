@@ -1,18 +1,16 @@
 //! A stream's part of the window that the history of all streams to its follower shares.
 
 use std::collections::VecDeque;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use ringlane_isr::Sent;
-use ringlane_reactor::Instant;
+use ringlane_reactor::{Claim, Instant, Loan, SharedPool};
 
-use crate::shard::replication::follower_links::{FollowerLink, Line, Place};
+use crate::shard::replication::follower_links::FollowerLink;
 
 /// History that is late for so long yields to the queue of others, and may take long for a batch.
 const YIELDING_TIME: Duration = Duration::from_millis(250);
-
-/// A sender that has not asked for its turn for so long is stuck in a write.
-const ABSENT_TIME: Duration = Duration::from_secs(1);
 
 /// History on its way, which ends at `end` of the stream's bytes.
 struct Piece {
@@ -23,12 +21,15 @@ struct Piece {
 
 pub(super) struct Turns {
     link: FollowerLink,
-    /// The place of the next read.
-    next: Option<Place>,
-    /// Until then that place is not looked at again, because each look takes the link's lock.
-    asks_at: Instant,
-    /// The places of the reads that are in frames, with the bytes that have not arrived.
-    taken: VecDeque<Place>,
+    pool: SharedPool,
+    /// For the next read, until it is granted.
+    claim: Option<Claim>,
+    /// For that read, from then on.
+    next: Option<Loan>,
+    /// The sender waits for the grant, so it is not stuck in a write.
+    pub(super) is_awaited: bool,
+    /// The reads that are in frames, with the bytes that have not arrived.
+    taken: VecDeque<Loan>,
     /// How many of those have not been written.
     unsent: usize,
     pieces: VecDeque<Piece>,
@@ -38,15 +39,16 @@ pub(super) struct Turns {
 
 impl Turns {
     pub(super) fn new(link: FollowerLink) -> Self {
-        let (taken, pieces, asks_at) = Default::default();
-        Self { link, next: None, asks_at, taken, unsent: 0, pieces, in_flight: 0 }
+        let (pool, (claim, next, is_awaited, taken, pieces)) =
+            (link.with(|it| it.sending.clone()), Default::default());
+        Self { link, pool, claim, next, is_awaited, taken, unsent: 0, pieces, in_flight: 0 }
     }
 
     fn size(&self) -> usize {
         self.link.with(|link| link.history.size())
     }
 
-    /// Returns how much more of a frame may be written. The line bounds the sum of all streams.
+    /// Returns how much more of a frame may be written. The pool bounds the sum of all streams.
     pub(super) fn room(&self) -> usize {
         self.size().saturating_sub(self.in_flight)
     }
@@ -62,7 +64,7 @@ impl Turns {
 
     /// Returns whether it has nothing in the window, and waits for nothing.
     pub(super) fn is_idle(&self) -> bool {
-        self.next.is_none() && self.taken.is_empty()
+        self.claim.is_none() && self.next.is_none() && self.taken.is_empty()
     }
 
     /// Returns whether the frame that is being written has history left.
@@ -70,23 +72,28 @@ impl Turns {
         self.unsent > 0
     }
 
-    /// Queues for the next read, of `bytes`. Returns when to ask again, or `None` at its turn.
-    pub(super) fn ask(&mut self, bytes: usize, now: Instant) -> Option<Duration> {
-        if now < self.asks_at {
-            return Some(self.asks_at - now);
+    /// Queues for the next read, of `bytes`. Returns whether it is its turn.
+    pub(super) fn ask(&mut self, bytes: usize) -> bool {
+        if self.next.is_none() {
+            let claim = self.claim.take();
+            let mut claim =
+                claim.unwrap_or_else(|| self.pool.claim(bytes as u64, self.size() as u64));
+            self.next = claim.try_take();
+            self.claim = self.next.is_none().then_some(claim);
         }
-        let size = self.size();
-        let next = self.next.get_or_insert_with(|| Place::join(&self.link, Line::Send, bytes));
-        let pause = next.pause(size);
-        self.asks_at = now + pause.unwrap_or_default();
-        pause
+        self.next.is_some()
+    }
+
+    /// Ready when the sender should ask again.
+    pub(super) fn poll_turn(&self, cx: &mut Context<'_>) -> Poll<()> {
+        self.claim.as_ref().map_or(Poll::Ready(()), |claim| claim.poll_granted(cx))
     }
 
     /// Notes that this read has added `bytes` to a frame: fewer if its subscription has moved on.
     pub(super) fn take(&mut self, bytes: usize) {
-        if let Some(place) = self.next.take().filter(|place| place.bytes() <= bytes) {
-            self.unsent += place.bytes();
-            self.taken.push_back(place);
+        if let Some(loan) = self.next.take().filter(|loan| loan.amount() <= bytes as u64) {
+            self.unsent += loan.amount() as usize;
+            self.taken.push_back(loan);
         }
     }
 
@@ -101,19 +108,18 @@ impl Turns {
 
     /// Notes that the follower has the first `received` bytes of the stream.
     pub(super) fn acknowledge(&mut self, received: u64, now: Instant) {
-        let in_flight = self.in_flight;
         if let Some(last) = self.release(received) {
             self.link.with(|link| link.history.measure(last, now));
-        }
-        if self.in_flight < in_flight {
-            self.asks_at = Instant::default();
+            self.pool.set_capacity(self.size() as u64);
         }
     }
 
-    /// Leaves the window to the other streams. It keeps a place that its sender still waits in.
-    pub(super) fn give_up(&mut self, now: Instant) {
+    /// Leaves the window to the other streams. It keeps a claim that its sender still waits for.
+    pub(super) fn give_up(&mut self) {
         self.release(u64::MAX);
-        self.next.take_if(|_| now >= self.asks_at + ABSENT_TIME);
+        if !self.is_awaited {
+            (self.claim, self.next) = (None, None);
+        }
         self.taken.clear();
         self.unsent = 0;
     }
@@ -136,11 +142,11 @@ impl Turns {
                 link.history.acknowledge(link.history_received);
             });
         }
-        while let Some(place) = self.taken.front_mut().filter(|_| bytes > 0) {
-            let part = bytes.min(place.bytes());
-            place.resize(place.bytes() - part);
+        while let Some(loan) = self.taken.front_mut().filter(|_| bytes > 0) {
+            let part = bytes.min(loan.amount() as usize);
+            loan.force(loan.amount() - part as u64);
             bytes -= part;
-            if place.bytes() == 0 {
+            if loan.amount() == 0 {
                 self.taken.pop_front();
             }
         }
@@ -172,7 +178,7 @@ mod tests {
                 Some(first)
             },
             |mut first| {
-                first.give_up(Instant::default());
+                first.give_up();
                 Some(first)
             },
             |_| None,
@@ -180,13 +186,13 @@ mod tests {
         for end in ends {
             let link = FollowerLinks::default().to((BrokerId(2), 1), now, 0);
             let [mut first, mut second] = [(); 2].map(|()| Turns::new(link.clone()));
-            assert_eq!(first.ask(BATCH, now), None);
+            assert!(first.ask(BATCH));
             first.take(BATCH);
             first.send(BATCH, BATCH as u64, now);
             first.acknowledge(BATCH as u64 / 2, now);
-            assert!(second.ask(BATCH, now).is_some());
+            assert!(!second.ask(BATCH));
             let _first = end(first);
-            assert_eq!(second.ask(BATCH, now + ABSENT_TIME), None);
+            assert!(second.ask(BATCH));
             assert!(link.with(|link| link.history.in_flight()) <= 1000);
         }
     }

@@ -1,5 +1,5 @@
-//! A shard's state for the connection limits (`crate::connection::limits`), and the descriptors
-//! that it has for connections.
+//! A shard's state for the connection limits (`crate::connection::limits`), and for how many
+//! connections it has descriptors and memory.
 
 use std::cell::{Cell, RefCell};
 use std::net::IpAddr;
@@ -9,19 +9,29 @@ use std::time::Duration;
 
 use ringlane_config::BrokerConfig;
 use ringlane_reactor::requirements::FILES_REMEDY;
-use ringlane_reactor::{Instant, Notify, OneshotSender};
+use ringlane_reactor::{Instant, Notify, OneshotSender, Reactor};
 use ringlane_sorted::SortedMap;
 use tracing::warn;
 
 use crate::quota::Windows;
-use crate::quota::connection_limits::{ConnectionId, Counts, Limits};
+use crate::quota::connection_limits::{ConnectionId, Counts, LimitReached, Limits};
 use crate::shard::Shard;
+use crate::shard::limits::memory_bytes;
 
 /// The client id of the requests that nodes send each other.
 pub(crate) const NODE_CLIENT_ID: &str = "ringlane-node";
 
 /// Whoever asks for connections that there are no descriptors for does not fill the log.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The memory of the broker for each connection that it admits by default. A busy one with TLS
+/// takes about a quarter of that, beside what the pools count.
+const BUDGET_BYTES: u64 = 64 << 10;
+/// The kernel spreads so few connections unevenly over the shards.
+const OF_SHARD_MIN: u64 = 128;
+
+/// Nodes may have a sixth more connections than clients: half of the descriptors that are left.
+const CLIENTS_PER_NODE: usize = 6;
 
 /// A connection's address, and its listener unless it is an HTTP one.
 type Origin = (IpAddr, Option<Rc<str>>);
@@ -38,6 +48,8 @@ pub(crate) struct ResolvedName {
 
 pub(crate) struct Connections {
     here: Cell<usize>,
+    /// For how many the shard has memory.
+    affordable: usize,
     /// When it was last said that there are no more descriptors for them.
     logged: Cell<Option<Instant>>,
     pub(crate) next_number: Cell<u64>,
@@ -64,11 +76,14 @@ pub(crate) struct Connections {
 }
 
 impl Connections {
-    pub(crate) fn new(config: &BrokerConfig) -> Self {
+    pub(crate) fn new(config: &BrokerConfig, reactor: &Reactor) -> Self {
+        let memory = memory_bytes(config, reactor).unwrap_or(u64::MAX);
+        let affordable = memory / BUDGET_BYTES / u64::from(reactor.shard_count());
         let count = config.quota_window_num.unsigned_abs();
         let seconds = config.quota_window_size_seconds.unsigned_abs();
         Self {
             here: Cell::new(0),
+            affordable: affordable.max(OF_SHARD_MIN) as usize,
             logged: Cell::new(None),
             next_number: Cell::new(0),
             awaiting_header: RefCell::default(),
@@ -94,18 +109,36 @@ impl Connections {
         known.get_or_insert_with(read).1.clone()
     }
 
-    /// Returns whether clients have all the descriptors that `shard` has for them.
-    pub(crate) fn is_full(&self, shard: &Shard) -> bool {
-        self.here.get() >= shard.descriptors.connections_of_each(shard.reactor.shard_count())
+    /// Returns how many clients `shard` admits, and the error of the next. Whoever sets
+    /// `max.connections` has decided how many fit into the memory.
+    pub(crate) fn max(&self, shard: &Shard) -> (usize, LimitReached) {
+        match shard.descriptors.connections_of_each(shard.reactor.shard_count()) {
+            max if max <= self.affordable || self.limits(shard).has_total() => {
+                (max, LimitReached::Descriptors)
+            }
+            _ => (self.affordable, LimitReached::Memory),
+        }
     }
 
-    /// Says, now and then, why connections are closed that the shard has no descriptors for.
-    pub(crate) fn log_refusal(&self, now: Instant) {
+    /// Returns whether clients have all the connections that `shard` has for them.
+    pub(crate) fn is_full(&self, shard: &Shard) -> bool {
+        self.here.get() >= self.max(shard).0
+    }
+
+    /// Says, now and then, why connections are closed that the shard has no room for.
+    pub(crate) fn log_refusal(&self, shard: &Shard) {
+        let now = shard.reactor.now();
         if self.logged.get().is_none_or(|logged| now - logged >= LOG_INTERVAL) {
             self.logged.set(Some(now));
+            let (limit, remedy) = match self.max(shard).1 {
+                LimitReached::Memory => {
+                    ("the memory", "give the broker more memory, or set max.connections")
+                }
+                _ => ("the open file limit (RLIMIT_NOFILE)", FILES_REMEDY),
+            };
             warn!(
                 "rejecting new connections: this core has {} connections, the most that its share \
-                 of the open file limit (RLIMIT_NOFILE) allows; {FILES_REMEDY}",
+                 of {limit} allows; {remedy}",
                 self.here.get()
             );
         }
@@ -121,15 +154,12 @@ pub(crate) struct ConnectionPermit {
 impl ConnectionPermit {
     /// Returns the place of one more, if there is any.
     pub(crate) fn take(shard: &Rc<Shard>) -> Option<Self> {
-        let shards = shard.reactor.shard_count();
-        let max = shard.descriptors.connections_of_each(shards);
-        let here = &shard.clients.connections.here;
-        (here.get() < max.saturating_add(shard.descriptors.node_reserve_of_each(shards))).then(
-            || {
-                let is_from_reserve = here.replace(here.get() + 1) >= max;
-                Self { shard: shard.clone(), is_from_reserve }
-            },
-        )
+        let (here, (max, _)) =
+            (&shard.clients.connections.here, shard.clients.connections.max(shard));
+        (here.get() < max.saturating_add(max.div_ceil(CLIENTS_PER_NODE))).then(|| {
+            let is_from_reserve = here.replace(here.get() + 1) >= max;
+            Self { shard: shard.clone(), is_from_reserve }
+        })
     }
 
     /// Whether clients have used up their share, so that only a node may keep this place.

@@ -1,8 +1,10 @@
 //! A shard's state for its clients (`crate::connection`, `crate::apis`).
 
+pub(crate) mod activity;
 pub(super) mod connections;
 mod cpu_usage;
 pub(super) mod fetch_sessions;
+pub(crate) mod open_connections;
 pub(super) mod quotas;
 pub(super) mod refused_producers;
 
@@ -24,6 +26,7 @@ use super::memory::Ledger;
 
 pub(crate) struct ClientsState {
     pub(crate) connections: connections::Connections,
+    pub(crate) open: Rc<open_connections::OpenConnections>,
     /// The memory that requests and responses occupy.
     pub(crate) memory: Rc<Ledger>,
     pub(crate) fetch_sessions: RefCell<FetchSessions>,
@@ -55,20 +58,19 @@ impl ClientsState {
     pub(super) fn new(
         reactor: &Reactor,
         config: &BrokerConfig,
-        memory: [SharedPool; 2],
+        memory: [SharedPool; 4],
         decompression: [SharedPool; 2],
     ) -> Self {
         let shards = reactor.shard_count();
-        let (own_bytes, shared_bytes) = request_memory(config, shards);
-        let request_bytes_max = config.socket_request_max_bytes.unsigned_abs().into();
         let slots = config.max_incremental_fetch_session_cache_slots;
         let partitions_max = config.fetch_session_partitions_max as usize;
         let fetch_sessions = FetchSessions::new(reactor.shard(), shards, slots, partitions_max);
         let clients_max = config.telemetry_clients_max as usize;
         let metrics = Instances::with_limits(clients_max, config.telemetry_kept_bytes_max as usize);
         Self {
-            connections: connections::Connections::new(config),
-            memory: Ledger::new(own_bytes as usize, memory, shared_bytes, request_bytes_max),
+            connections: connections::Connections::new(config, reactor),
+            open: Rc::default(),
+            memory: Ledger::new(memory, request_memory(config, shards) as usize, shards.into()),
             limit_usage: RefCell::default(),
             fetch_sessions: RefCell::new(fetch_sessions),
             planned_partitions: SharedPool::default(),

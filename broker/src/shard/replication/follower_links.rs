@@ -6,15 +6,10 @@ use std::time::Duration;
 
 use ringlane_controller::BrokerId;
 use ringlane_isr::{Window, WindowLimits};
-use ringlane_reactor::{Instant, SharedCell};
+use ringlane_reactor::{Instant, SharedCell, SharedPool};
 
 /// The history that a broker has read and not sent. Its followers have equal parts of it.
 const READ_AHEAD_BYTES: usize = 256 << 20;
-
-/// No shard wakes another when a line moves. A stream looks again after this time, for each full
-/// limit of bytes that wait before it, up to [`POLL_STEPS_MAX`].
-const POLL_INTERVAL: Duration = Duration::from_millis(4);
-const POLL_STEPS_MAX: u64 = 12;
 
 /// A follower and its registration. Its next process may run on another host.
 type Process = (BrokerId, i64);
@@ -34,25 +29,10 @@ pub(crate) struct LinkState {
     pub(crate) stream_size: usize,
     /// The base that a stream has last found.
     pub(crate) stream_base: Duration,
-    /// For each [`Line`], the bytes that have joined it, and those that have left.
-    lines: [(u64, u64); 2],
-}
-
-/// Bytes of history pass a line in the order in which they have joined it, up to a limit at a time.
-#[derive(Clone, Copy)]
-pub(crate) enum Line {
-    /// From their read until they are in a frame.
-    Read,
+    /// The bytes of history from their read until they are in a frame.
+    pub(crate) reading: SharedPool,
     /// From then until the follower has received them.
-    Send,
-}
-
-/// A place in a [`Line`]. Its bytes leave the line when it is dropped.
-pub(crate) struct Place {
-    link: FollowerLink,
-    line: Line,
-    position: u64,
-    bytes: usize,
+    pub(crate) sending: SharedPool,
 }
 
 impl FollowerLinks {
@@ -66,7 +46,8 @@ impl FollowerLinks {
                     history_received: 0,
                     stream_size: 0,
                     stream_base: Duration::MAX,
-                    lines: Default::default(),
+                    reading: SharedPool::default(),
+                    sending: SharedPool::default(),
                 }));
                 all.push((process, Arc::downgrade(&link)));
                 link
@@ -74,47 +55,10 @@ impl FollowerLinks {
         })
     }
 
-    /// Returns the limit of each link's [`Line::Read`].
+    /// Returns the capacity of each link's [`LinkState::reading`].
     pub(crate) fn read_ahead_bytes(&self) -> usize {
         let open = self.0.with(|all| all.iter().filter(|(_, it)| it.strong_count() > 0).count());
         READ_AHEAD_BYTES / open.max(1)
-    }
-}
-
-impl Place {
-    /// Takes the last place.
-    pub(crate) fn join(link: &FollowerLink, line: Line, bytes: usize) -> Self {
-        let position = link.with(|state| {
-            let (joined, _) = &mut state.lines[line as usize];
-            std::mem::replace(joined, *joined + bytes as u64)
-        });
-        Self { link: link.clone(), line, position, bytes }
-    }
-
-    /// Returns when to look again, or `None` if fewer than `limit` bytes are before it.
-    pub(crate) fn pause(&self, limit: usize) -> Option<Duration> {
-        let left = self.link.with(|state| state.lines[self.line as usize].1);
-        let steps = self.position.wrapping_sub(left).cast_signed() / limit as i64;
-        (steps > 0).then(|| POLL_INTERVAL * steps.unsigned_abs().min(POLL_STEPS_MAX) as u32)
-    }
-
-    pub(crate) fn bytes(&self) -> usize {
-        self.bytes
-    }
-
-    /// Lets bytes leave, or makes all who wait behind it wait for more.
-    pub(crate) fn resize(&mut self, bytes: usize) {
-        let before = std::mem::replace(&mut self.bytes, bytes);
-        self.link.with(|state| {
-            let (_, left) = &mut state.lines[self.line as usize];
-            *left = left.wrapping_add(before as u64).wrapping_sub(bytes as u64);
-        });
-    }
-}
-
-impl Drop for Place {
-    fn drop(&mut self) {
-        self.resize(0);
     }
 }
 
@@ -127,35 +71,13 @@ mod tests {
     }
 
     #[test]
-    fn thousands_of_streams_hold_no_more_than_the_broker_may_and_each_gets_its_turn() {
-        const BATCH: usize = 2 << 20;
-        let links = FollowerLinks::default();
-        let (first, _second) = (link(&links, 2, 1), link(&links, 3, 1));
-        let mut places =
-            Vec::from_iter((0..4032).map(|_| Place::join(&first, Line::Read, 1 << 20)));
-        while !places.is_empty() {
-            let mut reading = 0;
-            for place in &mut places {
-                if place.pause(links.read_ahead_bytes()).is_some() {
-                    break;
-                }
-                place.resize(BATCH);
-                reading += 1;
-            }
-            assert_eq!(reading, places.len().min(READ_AHEAD_BYTES / 2 / BATCH));
-            places.drain(..reading);
-        }
-        assert_eq!(Place::join(&first, Line::Read, 1).pause(1), None, "all bytes have left");
-    }
-
-    #[test]
     fn only_the_streams_to_one_process_share_a_link() {
         let links = FollowerLinks::default();
-        let _held = Place::join(&link(&links, 2, 1), Line::Send, 100);
-        let waits = |broker, epoch| {
-            Place::join(&link(&links, broker, epoch), Line::Send, 0).pause(100).is_some()
-        };
-        assert_eq!([waits(2, 1), waits(2, 2), waits(253, 1)], [true, false, false]);
+        let first = link(&links, 2, 1);
+        let is_shared = |broker, epoch| Arc::ptr_eq(&first, &link(&links, broker, epoch));
+        assert_eq!([is_shared(2, 1), is_shared(2, 2), is_shared(253, 1)], [true, false, false]);
         assert_eq!(links.read_ahead_bytes(), READ_AHEAD_BYTES);
+        let _second = link(&links, 3, 1);
+        assert_eq!(links.read_ahead_bytes(), READ_AHEAD_BYTES / 2);
     }
 }

@@ -6,6 +6,7 @@ use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd};
 use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use io_uring::opcode;
 use io_uring::squeue::Flags;
@@ -13,6 +14,7 @@ use io_uring::types::{Fd, FsyncFlags};
 use rustix::fs::OFlags;
 
 use super::Shard;
+use crate::Backoff;
 use crate::linux::{FILE_MODE, OpenFile, c_path, is_any, open_flags, position};
 use crate::metadata::OpenOptions;
 
@@ -224,11 +226,25 @@ impl File {
 }
 
 impl Shard {
-    /// Ready when `fd` can be read (`POLLIN`) or written (`POLLOUT`).
-    pub(super) async fn ready(self: &Rc<Self>, fd: Arc<OwnedFd>, event: i16) -> io::Result<()> {
-        let poll = opcode::PollAdd::new(Fd(fd.as_raw_fd()), event as u32).build();
-        // SAFETY: the operation holds the descriptor, and there is no memory.
-        unsafe { self.start(poll, fd) }.await.0.map(drop)
+    /// Ready when `fd` can be read (`POLLIN`) or written (`POLLOUT`), or has failed.
+    ///
+    /// Up to Linux 7.3, the ring's poll also ends at once on a socket whose peer has ended its
+    /// side (`IO_POLL_UNMASK` in io_uring/poll.c). Only a pause then keeps it from spinning.
+    pub(super) async fn ready(
+        self: &Rc<Self>,
+        fd: impl AsRawFd + Clone + Unpin + 'static,
+        event: i16,
+    ) -> io::Result<()> {
+        let mut pauses = Backoff::new(Duration::from_millis(1), Duration::from_millis(100));
+        loop {
+            let poll = opcode::PollAdd::new(Fd(fd.as_raw_fd()), event as u32).build();
+            // SAFETY: the operation holds the descriptor, and there is no memory.
+            let events = unsafe { self.start(poll, fd.clone()) }.await.0?;
+            if events as i16 != libc::POLLRDHUP {
+                return Ok(());
+            }
+            self.sleep_until(self.now() + pauses.next_delay()).await;
+        }
     }
 }
 

@@ -182,9 +182,7 @@ impl Stream {
 
     /// Ready when the socket has room.
     pub(super) async fn writable(&self) -> io::Result<()> {
-        let poll = opcode::PollAdd::new(Fd(self.0.fd.as_raw_fd()), libc::POLLOUT as u32).build();
-        // SAFETY: the operation holds the descriptor, and there is no memory.
-        unsafe { self.0.shard.start(poll, self.0.fd.clone()) }.await.0.map(drop)
+        self.0.shard.ready(self.0.fd.clone(), libc::POLLOUT).await
     }
 
     /// `more` says whether something follows at once: the kernel may wait for it.
@@ -204,7 +202,13 @@ impl Stream {
         while !parts.is_empty() {
             let (sent, unsent) = self.send(parts, more).await;
             parts = unsent;
-            advance(&mut parts, sent?);
+            match sent {
+                // On a socket with O_NONBLOCK, the ring stops waiting for a peer that ended its side.
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                    Box::pin(self.writable()).await?
+                }
+                sent => advance(&mut parts, sent?),
+            }
         }
         Ok(())
     }

@@ -245,17 +245,27 @@ mod tests {
                 }
                 prop_assert!(read == values);
                 prop_assert!(validate(&bytes, &limits).is_ok());
-                prop_assert!(validate_as_stream(&bytes, &limits, 1 << 20).is_some());
-                let largest = sizes.iter().max().expect("there is one");
-                prop_assert!(validate_as_stream(&bytes, &limits, *largest).is_none());
+                prop_assert!(matches!(validate_as_stream(&bytes, &limits, 1 << 20), Ok(Some(_))));
+                let largest = *sizes.iter().max().expect("there is one");
+                for lower in [
+                    Limits { record_bytes_max: largest, ..limits.clone() },
+                    Limits { decompressed_bytes_max: largest, ..limits.clone() },
+                    Limits { is_compacted: true, ..limits.clone() },
+                ].iter().filter(|_| codec != Codec::None) {
+                    let streamed = validate_as_stream(&bytes, lower, 1 << 20).err();
+                    prop_assert_eq!(streamed, validate(&bytes, lower).err());
+                }
                 for (round, (index, bits)) in changes.iter().enumerate() {
                     // The header and the beginning of the payload get half of the changes.
                     let end = if round % 2 == 0 { bytes.len() } else { bytes.len().min(80) };
                     let mut changed = bytes.clone();
                     changed[21 + index.index(end - 21)] ^= bits;
                     seal(&mut changed);
-                    let is_accepted = validate_as_stream(&changed, &limits, 1 << 20).is_some();
-                    prop_assert!(!is_accepted || validate(&changed, &limits).is_ok(), "{codec:?}");
+                    let streamed = validate_as_stream(&changed, &limits, 1 << 20);
+                    if let Some(verdict) = streamed.transpose() {
+                        let is_valid = validate(&changed, &limits).is_ok();
+                        prop_assert_eq!(verdict.is_ok(), is_valid, "{:?}", codec);
+                    }
                 }
             }
         }

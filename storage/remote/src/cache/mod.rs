@@ -152,7 +152,7 @@ impl Cache {
             optional_writes: writes.into(),
             used: Cell::new(None),
             upload_pool: pools.uploads,
-            memory: Memory::new(store.reactor(), pools.memory, config.memory_bytes_max).into(),
+            memory: Memory::new(pools.memory, config.memory_bytes_max).into(),
             metadata_permits: Semaphore::new(METADATA_DOWNLOADS_MAX).into(),
             block_permits: Semaphore::new(BLOCK_DOWNLOADS_MAX).into(),
             quota: Quota::unlimited(pools.downloads),

@@ -98,6 +98,30 @@ impl Connection {
         self.write(version, request).await
     }
 
+    /// Like [`Self::send`], with `padding` bytes after the message, which a broker ignores. It sends
+    /// 16 KiB at a time, with a `pause` after each piece.
+    pub(crate) async fn send_padded<R: Request>(
+        &mut self,
+        request: &R,
+        padding: usize,
+        pause: Duration,
+    ) -> io::Result<()> {
+        self.next_correlation_id += 1;
+        self.awaited.push_back(self.next_correlation_id);
+        let frame =
+            encode_request(version(R::API_KEY), self.next_correlation_id, Some("sim"), request);
+        let mut frame = frame.expect("a request that its version can express").concat();
+        let len = frame.len() + padding;
+        frame.resize(len, 0);
+        frame[..4].copy_from_slice(&(len as u32 - 4).to_be_bytes());
+        for piece in frame.chunks(16 << 10) {
+            let sent = self.stream.write_all(vec![Bytes::copy_from_slice(piece)]);
+            self.reactor.timeout(PATIENCE, sent).await.map_err(|_| io::ErrorKind::TimedOut)??;
+            self.reactor.sleep(pause).await;
+        }
+        Ok(())
+    }
+
     /// Sends a request that has no answer (a produce with acks=0).
     ///
     /// # Errors

@@ -138,6 +138,7 @@ fn draw_storage(brokers: &mut Brokers, rng: &mut Rng) {
     draw_reading(seed).into_iter().for_each(|setting| brokers.set(setting));
     draw_upkeep(seed).iter().for_each(|setting| brokers.set(setting));
     draw_memory(seed).iter().for_each(|setting| brokers.set(setting));
+    super::crowding::shrink_pools(brokers);
     Writing::of_seed(seed).settings.iter().for_each(|setting| brokers.set(setting));
     if has_sparse_journals(seed) {
         brokers.set("ringlane.journal.preallocate=false");
@@ -285,6 +286,7 @@ impl Clients {
         super::managed::start(brokers, &work, replicas_max);
         growing::start(brokers, &work, faults);
         super::widening::start(brokers, &work, replicas);
+        super::crowding::start(brokers, &work);
         if let Some(rng) = super::tables::draw(brokers.simulation.seed()) {
             super::tables::start(brokers, &work, replicas, shop.is_some(), rng);
         }

@@ -28,6 +28,8 @@ const SASL_CLASSES: &[&str] = &[
     "ScramServerCallbackHandler",
 ];
 
+const PRINCIPALS: &str = "must be principals separated by semicolons, such as User:admin;User:node";
+
 /// An empty value is always allowed: it resets a setting for one listener.
 pub(super) fn check(allowed: Allowed, value: &str) -> Result<(), String> {
     let is_one_of = |words: &[&str]| words.iter().any(|word| word.eq_ignore_ascii_case(value));
@@ -47,8 +49,15 @@ pub(super) fn check(allowed: Allowed, value: &str) -> Result<(), String> {
         Allowed::KafkaClass if !is_built_in(value) => {
             format!("{java} Kafka's standard class")
         }
-        Allowed::Principals if !principals(value).all(|entry| entry.contains(':')) => {
-            "must be principals separated by semicolons, such as User:admin;User:node".into()
+        Allowed::Principals | Allowed::OwnPrincipals
+            if !principals(value).all(|it| it.contains(':')) =>
+        {
+            PRINCIPALS.into()
+        }
+        Allowed::OwnPrincipals
+            if value.split(',').skip(1).any(|it| it.trim().starts_with("User:")) =>
+        {
+            PRINCIPALS.into()
         }
         _ => return Ok(()),
     })
@@ -71,4 +80,10 @@ pub(crate) fn set(security: &mut Properties, key: &str, value: &str) -> Result<(
     check(security_setting(key).ok_or(None)?.allowed, value)?;
     security.insert(key, value);
     Ok(())
+}
+
+#[test]
+fn a_comma_between_principals_is_refused_but_not_one_within_a_name() {
+    let values = ["User:a, User:b", "User:CN=a,O=b;User:c"];
+    assert_eq!(values.map(|value| check(Allowed::OwnPrincipals, value).is_ok()), [false, true]);
 }

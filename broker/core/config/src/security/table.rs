@@ -5,7 +5,7 @@ use ringlane_sasl::oauth::strimzi;
 
 use crate::table::Setting;
 use crate::value::Type;
-use Allowed::{AtLeast, Boolean, Class, KafkaClass, List, OneOf, Principals, Text};
+use Allowed::{AtLeast, Boolean, Class, KafkaClass, List, OneOf, OwnPrincipals, Principals, Text};
 
 /// The values that a setting takes.
 #[derive(Clone, Copy, Debug)]
@@ -24,6 +24,8 @@ pub(super) enum Allowed {
     KafkaClass,
     /// `TYPE:NAME`, separated by semicolons.
     Principals,
+    /// The same, where a comma between two of them is refused. Kafka takes that for one name.
+    OwnPrincipals,
 }
 
 /// A row of [`SECURITY_SETTINGS`].
@@ -42,7 +44,7 @@ impl Allowed {
             List => Type::List,
             Boolean => Type::Boolean,
             AtLeast(_) => Type::Long,
-            Text | OneOf(_) | Class(_) | KafkaClass | Principals => Type::String,
+            Text | OneOf(_) | Class(_) | KafkaClass | Principals | OwnPrincipals => Type::String,
         }
     }
 }
@@ -200,7 +202,7 @@ pub const SECURITY_SETTINGS: &[SecuritySetting] = rows! {
         "Principals that may do everything, separated by semicolons: User:admin;User:node.";
     "allow.everyone.if.no.acl.found" = "false", Boolean,
         "Allow every operation on a resource that has no ACL.";
-    "ringlane.metrics.allowed.users" = "", Principals,
+    "ringlane.metrics.allowed.users" = "", OwnPrincipals,
         "With an authorizer: principals, separated by semicolons, who get the metrics that name \
          topics, groups and users without having Describe on the cluster. User:* includes \
          scrapers without a login.";

@@ -49,7 +49,7 @@ pub struct Groups {
     pub(super) expiry_at: Instant,
     pub(super) search: Search,
     /// Deleted topics whose offsets are still being removed, each with the last group that is done.
-    pub(super) deleted_topics: VecDeque<(Vec<String>, String)>,
+    pub(super) deleted_topics: VecDeque<(BTreeSet<String>, String)>,
     pub(super) removal_at: Instant,
 }
 

@@ -16,14 +16,13 @@ use super::coordinator::Groups;
 use super::effects::{Effects, Response};
 use super::entry::{Entry, Group};
 use super::error::{AppendError, GroupError};
-use super::events;
 use super::expiry::{Case, LogStarts, Verdict};
 use super::group_log::GroupLog;
 use super::metadata::GroupType;
 use super::offsets::Removal;
-use super::origins;
 use super::records::{GroupRecord, Record, RecordKey};
 use super::request::{Now, RequestToken};
+use super::{events, origins};
 
 /// Tombstones in one append. The coordinator splits it into batches that fit the topic.
 const TOMBSTONES_PER_APPEND: usize = 1_000;
@@ -229,12 +228,17 @@ impl Groups {
     }
 
     /// Removes the offsets of deleted `topics` from some groups after `done`, and queues the rest.
-    fn remove_offsets(&mut self, topics: Vec<String>, done: Option<String>, effects: &mut Effects) {
+    fn remove_offsets(
+        &mut self,
+        topics: BTreeSet<String>,
+        done: Option<String>,
+        effects: &mut Effects,
+    ) {
         let (mut removals, mut steps) = (Vec::new(), 0);
         let from = done.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
         for (id, Entry { offsets, .. }) in self.entries.range::<String, _>((from, Bound::Unbounded))
         {
-            let mut gone = offsets.partitions(|topic| topics.iter().any(|it| it == topic));
+            let mut gone = offsets.partitions(|topic| topics.contains(topic));
             steps += 1 + gone.len();
             // The group may have committed to a new topic of that name since the deletion.
             gone.retain(|(topic, index)| {
@@ -245,7 +249,7 @@ impl Groups {
             });
             let origins = offsets.origins.iter().filter(|(name, origin)| {
                 let is_gone = || self.metadata.topic_by_id(origin.topic_id).is_none();
-                topics.iter().any(|it| it == name) && (done.is_none() || is_gone())
+                topics.contains(*name) && (done.is_none() || is_gone())
             });
             let origins = Vec::from_iter(origins.map(|(name, _)| (name.to_owned(), None)));
             if !gone.is_empty() || !origins.is_empty() {

@@ -16,7 +16,7 @@ const TRANSIENT_STATES: [&str; 2] = ["Dead", "PrepareEpochFence"];
 pub struct ListFilter<'a> {
     /// Names of states; empty for all.
     pub states: &'a [&'a str],
-    /// Empty for all.
+    /// Sorted. Empty for all.
     pub producer_ids: &'a [ProducerId],
     /// Version 1 and later: the transaction began longer ago than this.
     pub duration_ms: Option<i64>,
@@ -67,7 +67,7 @@ impl ListFilter<'_> {
         !transaction.is_new()
             && (self.states.is_empty() || self.states.contains(&transaction.state.as_str()))
             && (self.producer_ids.is_empty()
-                || self.producer_ids.contains(&transaction.producer.id))
+                || self.producer_ids.binary_search(&transaction.producer.id).is_ok())
             && self.duration_ms.is_none_or(|duration_ms| age_ms > duration_ms)
             && self.matches.is_none_or(|matches| matches(id))
     }

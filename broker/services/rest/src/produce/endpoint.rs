@@ -15,9 +15,9 @@ use crate::deliveries::{self, Outcome};
 use crate::endpoint::Endpoint;
 use crate::error::{self, Error, Result};
 use crate::host::Identity;
-use crate::login;
 use crate::service::Service;
 use crate::signature::Signature;
+use crate::{login, waiting};
 
 /// For the audit log.
 const MECHANISM: &str = "HTTP-ENDPOINT";
@@ -129,7 +129,7 @@ impl<'a> Delivery<'a> {
         let (service, caller) = (self.service, self.caller(endpoint));
         let webhook = Webhook::describe(self.request, below, Some(body))?;
         let account = caller.accounts.bytes.for_topic(&endpoint.topic);
-        let body = body.read((&service.lines, &account), service.config.body_bytes_max).await?;
+        let body = body.read(&account, service.config.body_bytes_max).await?;
         // A slow upload must not outlast a revocation.
         let now = self.check_head()?;
         if (now.scheme, &now.topic, &now.principal)
@@ -147,7 +147,7 @@ impl<'a> Delivery<'a> {
         let signature = signature.ok_or_else(|| self.reject("missing or malformed signature"))?;
         let account =
             service.budgets.unverified(self.name, self.address.ip(), body.raw().remaining());
-        let reading = body.read((&service.lines, &account), service.config.body_bytes_max);
+        let reading = body.read(&account, service.config.body_bytes_max);
         let late = |_| {
             Error::new(error::RETRIABLE, "The request body arrived too slowly. Nothing was stored.")
         };
@@ -172,7 +172,7 @@ impl<'a> Delivery<'a> {
         let mut charge = caller.accounts.bytes.for_topic(&endpoint.topic).force(0);
         // It may wait for an offline topic, and another endpoint may need the overdraft.
         unverified.settle();
-        service.lines.grow(&mut charge, len_bytes).await?;
+        waiting::grow(&mut charge, len_bytes).await?;
         drop(unverified);
         let webhook = Webhook::describe(self.request, self.path, None)?;
         webhook.store((service, &caller), &endpoint.topic, (value, charge), Some(&key.0)).await

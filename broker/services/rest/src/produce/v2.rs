@@ -18,6 +18,7 @@ use crate::json::{self, List, Number};
 use crate::media::{self, Format};
 use crate::schemas::{Choice, Naming, Wanted};
 use crate::service::Service;
+use crate::waiting;
 use crate::writer::Writer;
 
 /// A body of the default limit has so many records of 32 bytes.
@@ -54,15 +55,15 @@ pub(crate) async fn produce(
 ) -> Result<(u16, Vec<u8>)> {
     let (format, bytes_max) = (media::content_format(request)?, service.config.body_bytes_max);
     service.check_reachable(topic)?;
-    let (lines, account) = (&service.lines, caller.accounts.bytes.for_topic(topic));
-    let (bytes, mut charge) = body.read((lines, &account), bytes_max).await?;
+    let account = caller.accounts.bytes.for_topic(topic);
+    let (bytes, mut charge) = body.read(&account, bytes_max).await?;
     let len_bytes = bytes.len();
     let produce: Produce = service.convert(len_bytes, move || json::parse(&bytes)).await??;
     if produce.records.0.is_empty() {
         return Err(Error::new(error::UNPROCESSABLE, "records must not be empty"));
     }
     let overhead = super::REQUEST_OVERHEAD_BYTES + produce.records.0.len() * RECORD_OVERHEAD_BYTES;
-    lines.grow(&mut charge, overhead).await?;
+    waiting::grow(&mut charge, overhead).await?;
     let writer = service.writer(&caller.identity, topic, None);
     let info = super::topic_for(&writer, topic).await?;
     let place = |is_key| (service, caller, topic, is_key);
@@ -77,7 +78,7 @@ pub(crate) async fn produce(
     let encode = move || encode(records, &encodings, partition, bytes_max);
     let records = service.convert(len_bytes, encode).await??;
     // The defaults of a schema make a record larger than its JSON.
-    lines.grow(&mut charge, records.iter().map(Outgoing::len_bytes).sum()).await?;
+    waiting::grow(&mut charge, records.iter().map(Outgoing::len_bytes).sum()).await?;
     charge.settle();
     if let Some(partition) = partition {
         super::check_partition(&writer, &info, partition).await?;

@@ -30,6 +30,7 @@ use crate::login::Recheck;
 use crate::media::Format;
 use crate::schemas::{Choice, Naming, Wanted};
 use crate::service::Service;
+use crate::waiting;
 use crate::writer::Writer;
 
 /// What a record takes beside its bytes, until it is reported.
@@ -124,7 +125,7 @@ pub(crate) async fn produce(
     let account = caller.accounts.bytes.for_topic(&topic);
     let mut overhead = account.force(0);
     if is_small {
-        service.lines.grow_reading(&mut overhead, super::REQUEST_OVERHEAD_BYTES, len_bytes).await?;
+        waiting::grow_reading(&mut overhead, super::REQUEST_OVERHEAD_BYTES, len_bytes).await?;
         // The body has a charge of its own, which may need the overdraft.
         overhead.renew(super::REQUEST_OVERHEAD_BYTES);
     }
@@ -324,7 +325,7 @@ impl Producing {
                 self.service.writer(&self.caller.identity, &self.topic, Some(self.writer.clone()));
             // Its pending records cannot make room while it waits.
             if self.reports.is_empty() {
-                self.service.lines.grow_reading(&mut self.unparsed, chunk.len(), None).await?;
+                waiting::grow_reading(&mut self.unparsed, chunk.len(), None).await?;
             } else {
                 self.unparsed.set(self.splitter.partial_bytes() + chunk.len());
             }

@@ -12,8 +12,8 @@ use crate::body::Body;
 use crate::budget::Charge;
 use crate::caller::{self, Caller};
 use crate::error::{self, Error, Result};
-use crate::media;
 use crate::service::Service;
+use crate::{media, waiting};
 
 /// No HTTP header has a colon in its name, so a sender cannot set these.
 const PATH_HEADER: &str = "ringlane:path";
@@ -49,7 +49,7 @@ pub(crate) async fn produce(
     }
     let webhook = Webhook::describe(request, below, Some(body))?;
     let account = caller.accounts.bytes.for_topic(topic);
-    let body = body.read((&service.lines, &account), service.config.body_bytes_max).await?;
+    let body = body.read(&account, service.config.body_bytes_max).await?;
     webhook.store((service, caller), topic, body, None).await
 }
 
@@ -85,7 +85,7 @@ impl Webhook {
         secret: Option<&str>,
     ) -> Result<Stored> {
         service.check_reachable(topic)?;
-        service.lines.grow(&mut charge, REQUEST_OVERHEAD_BYTES).await?;
+        waiting::grow(&mut charge, REQUEST_OVERHEAD_BYTES).await?;
         charge.settle();
         service.check_grace()?;
         let mut record = Outgoing { value: Some(value), ..self.record };

@@ -104,7 +104,7 @@ async fn start_in_turn(request: Request, partitions: u64) -> ResponseAction {
     }
 }
 
-fn start(request: Request, turn: Option<Box<Loan>>) -> Handled {
+fn start(mut request: Request, turn: Option<Box<Loan>>) -> Handled {
     let (shard, message) =
         (&request.shard, read_fetch(&mut Reader::new(request.body()), request.version)?);
     if turn.is_none()
@@ -140,6 +140,8 @@ fn start(request: Request, turn: Option<Box<Loan>>) -> Handled {
     }
     let max_wait = Duration::from_millis(message.max_wait_ms.max(0) as u64);
     let (deadline, bytes_min) = (now + session.limit_wait(max_wait), message.min_bytes.max(0));
+    drop(message);
+    request.release_frame();
     let fetch = Fetch {
         kind,
         session,
@@ -205,6 +207,7 @@ impl Fetch {
             self.memory = None;
             self.results.clear();
             if !is_last {
+                self.request.held.assert_holds_nothing();
                 let timeout =
                     race(shard.reactor.sleep_until(deadline), ending.reached(Stage::Overdue));
                 if self.bytes_min == 1 && self.options.near.is_empty() {
@@ -260,10 +263,9 @@ impl Fetch {
             for (owner, read) in unread.iter().map(|index| partition_read(&self.plan, *index)) {
                 reads.push(owner, read);
             }
-            let account = self.request.held.account();
             let is_repeated = self.least_bytes > LEAST_BYTES;
             let wanted = if is_repeated { self.least_bytes } else { budget_bytes };
-            let memory = account.hold(&shard.reactor, wanted, self.least_bytes).await;
+            let memory = self.request.held.for_response(wanted, self.least_bytes).await;
             self.options.memory_bytes_max = memory.bytes();
             let is_shared = reads.owner_count() > 1;
             self.read_shares(shard, reads, budget_bytes).await;

@@ -12,6 +12,9 @@ use crate::shard::Shard;
 /// A plan that grows by no more than so many partitions needs no turn.
 const FREE_PARTITIONS: u64 = 64;
 
+/// About what a plan takes for each partition.
+const PARTITION_BYTES: u64 = 500;
+
 /// How long a fetch waits for records before it gives its turn to another.
 const TURN: Duration = Duration::from_millis(100);
 
@@ -24,6 +27,8 @@ pub(super) fn needed(request: &Request, message: &FetchRequest<'_>) -> Option<u6
         return None;
     }
     let asked: u64 = message.topics.iter().map(|topic| topic.partitions.len() as u64).sum();
+    // The plan has a copy of the names, even of those that no topic can have.
+    let asked = asked.max(request.body().len() as u64 / PARTITION_BYTES);
     let kept = request.peer.fetch_plan.borrow().partitions.as_ref().map_or(0, Loan::amount);
     (asked > kept + FREE_PARTITIONS).then_some(asked)
 }
@@ -33,7 +38,8 @@ pub(super) async fn take(request: &Request, partitions: u64) -> Option<Loan> {
     let shard = &request.shard;
     let (pool, capacity) =
         (&shard.clients.new_partitions, shard.config.fetch_session_partitions_max);
-    let turn = pool.borrow_whole(&shard.reactor, partitions, capacity as u64);
+    request.held.assert_no_response();
+    let turn = pool.claim_whole(partitions, capacity as u64).granted();
     let ending = race(request.peer.ending.reached(Stage::Overdue), shard.reactor.sleep(WAIT_MAX));
     match race(turn, ending).await {
         Either::First(turn) => Some(turn),
@@ -43,10 +49,6 @@ pub(super) async fn take(request: &Request, partitions: u64) -> Option<Loan> {
 
 /// Completes when a turn has lasted long enough, and another fetch waits.
 pub(super) async fn end(shard: &Shard) {
-    loop {
-        shard.reactor.sleep(TURN).await;
-        if !shard.clients.new_partitions.is_next(None) {
-            return;
-        }
-    }
+    shard.reactor.sleep(TURN).await;
+    shard.clients.new_partitions.contended().await;
 }

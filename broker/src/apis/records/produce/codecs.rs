@@ -46,7 +46,7 @@ pub(super) async fn validate_beside(
     let (own_limits, most) =
         (limits.clone(), limits.record_bytes_max.min(STREAMED_RECORD_BYTES_MAX));
     let memory = codec_of(records).stream_bytes(payload_of(records)).saturating_add(2 * most);
-    let stream = move |records: &[u8]| Ok(validate_as_stream(records, &own_limits, most));
+    let stream = move |records: &[u8]| Ok(validate_as_stream(records, &own_limits, most)?);
     if let Some(correction) = compute(shard, records, memory, stream).await? {
         return Ok(correction);
     }
@@ -175,7 +175,7 @@ async fn compute<T: Send + 'static>(
 ) -> Result<T, ProduceResult> {
     let (pool, capacity) = (&shard.clients.decompression[0], shard.clients.decompression_bytes);
     let wanted = bytes.saturating_add(records.len()) as u64;
-    let loan = pool.borrow_whole(&shard.reactor, wanted, capacity).await;
+    let loan = pool.claim_whole(wanted, capacity).granted().await;
     let records = Bytes::copy_from_slice(records);
     let work = move || {
         let _loan = loan;

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 /// How often connections are checked while memory is short.
-pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+pub(crate) const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A client has stalled after this many intervals without progress.
 const INTERVALS_MAX: u8 = 4;

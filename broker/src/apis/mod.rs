@@ -211,7 +211,8 @@ impl Request {
     }
 
     /// Frees the frame of a request that may wait for other clients, who need that memory to
-    /// proceed. What was shared of it counts as its owner's state. Nothing can be decoded any more.
+    /// proceed. Nothing can be decoded any more. What was shared or copied must go to state with a
+    /// bound of its own at once: a response is not polled while an earlier one is being sent.
     fn release_frame(&mut self) {
         (self.frame, self.body_start) = (Bytes::new(), 0);
         self.held.set(0);

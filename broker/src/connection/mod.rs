@@ -509,7 +509,8 @@ async fn read_requests(connection: &Rc<Connection>, inbound: Inbound) -> End {
         let limits = connection.login_limits();
         assembler.set_max_bytes(limits.map_or(bytes_max, |limits| limits.frame_bytes));
         let read = stream.read_frames(&mut assembler, |frame| frames.push_back(frame));
-        let read = match await_identity(connection, read, identify_by).await {
+        let read = reception.read(pin!(await_identity(connection, read, identify_by))).await;
+        let read = match read {
             Ok(read) => read,
             Err(refusal) => return End::Refused(refusal.to_string()),
         };

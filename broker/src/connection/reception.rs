@@ -3,15 +3,25 @@
 //! While the requests' pool has room, only what has arrived counts, so a false length reserves
 //! nothing. Otherwise the connection queues twice: there for its next step, and in the reserve for
 //! the whole request. The first grant wins. So incomplete requests that fill the first pool finish
-//! through the reserve, and slow clients that fill the reserve hold up no prompt one.
+//! through the reserve. Slow clients queue only in a reserve of their own.
+//!
+//! The grant of a prompt client lapses if its bytes do not come. A crowd that has stalled, or whose
+//! slowness is not known yet, would otherwise hold up the queues for long.
 
-use ringlane_reactor::{Either, race};
+use std::pin::Pin;
+use std::time::Duration;
+
+use ringlane_reactor::{Either, Instant, race};
 
 use super::{Connection, order};
 use crate::shard::memory::{MemoryReservation, Pool, SMALL_BYTES};
 
 /// A request with the largest batch by default needs one step. The steps of a larger one double.
 const STEP_BYTES_MIN: usize = 1280 << 10;
+
+/// A grant lasts for so long, and one second more for each MiB that arrives.
+const GRANT_TIME: Duration = Duration::from_millis(200);
+const TIME_PER_MIB: Duration = Duration::from_secs(1);
 
 /// The memory of the requests that have not begun.
 pub(super) struct Reception<'a> {
@@ -26,18 +36,32 @@ pub(super) struct Reception<'a> {
     reserved: Option<MemoryReservation>,
     /// Everything else.
     counted: MemoryReservation,
+    lapses_at: Option<Instant>,
+    /// The first request has lost a grant from the reserve, and counts as slow.
+    has_lapsed: bool,
 }
 
 impl<'a> Reception<'a> {
     pub(super) fn new(connection: &'a Connection, bytes: usize) -> Self {
         let counted = connection.account.take(Pool::Requests, bytes);
-        Self { connection, bytes, spare_bytes: 0, granted_bytes: 0, reserved: None, counted }
+        let (spare_bytes, granted_bytes, reserved, lapses_at, has_lapsed) = Default::default();
+        Self {
+            connection,
+            bytes,
+            spare_bytes,
+            granted_bytes,
+            reserved,
+            counted,
+            lapses_at,
+            has_lapsed,
+        }
     }
 
     /// Counts `bytes` that came from the socket, and the `spare_bytes` of the buffer after them.
     pub(super) fn receive(&mut self, bytes: usize, spare_bytes: usize) {
         self.connection.activity.receive(bytes, self.connection.shard.reactor.coarse_now());
         self.granted_bytes = self.granted_bytes.saturating_sub(bytes);
+        self.lapses_at = self.lapses_at.map(|at| at + TIME_PER_MIB * bytes as u32 / (1 << 20));
         (self.bytes, self.spare_bytes) = (self.bytes + bytes, spare_bytes);
         self.count();
     }
@@ -49,8 +73,41 @@ impl<'a> Reception<'a> {
 
     /// Returns the memory of the first request, which has `bytes`.
     pub(super) fn take(&mut self, bytes: usize) -> MemoryReservation {
-        self.bytes -= bytes;
+        (self.bytes, self.lapses_at, self.has_lapsed) = (self.bytes - bytes, None, false);
         self.reserved.take().unwrap_or_else(|| self.counted.split_off(bytes))
+    }
+
+    fn is_slow(&self) -> bool {
+        self.has_lapsed || self.connection.activity.is_slow()
+    }
+
+    /// Awaits `read`, and gives up a grant whose time runs out meanwhile.
+    pub(super) async fn read<T>(&mut self, mut read: Pin<&mut impl Future<Output = T>>) -> T {
+        while let Some(at) = self.lapses_at {
+            let lapse = Box::pin(self.connection.shard.reactor.sleep_until(at));
+            match race(read.as_mut(), lapse).await {
+                Either::First(result) => return result,
+                Either::Second(()) => self.lapse(),
+            }
+        }
+        read.await
+    }
+
+    fn lapse(&mut self) {
+        let Connection { shard, account, .. } = self.connection;
+        let (memory, mut whole) = (&shard.clients.memory, self.reserved.take());
+        (self.granted_bytes, self.lapses_at) = (0, None);
+        if let Some(bytes) = whole.as_ref().map(MemoryReservation::bytes) {
+            if memory.share(Pool::SlowReserve).has_room() {
+                self.reserved = Some(account.take(Pool::SlowReserve, bytes));
+            } else if memory.share(Pool::Requests).can_take_back(self.bytes + self.spare_bytes) {
+                self.has_lapsed = true;
+            } else {
+                (self.reserved, self.lapses_at) =
+                    (whole.take(), Some(shard.reactor.now() + GRANT_TIME));
+            }
+        }
+        self.count();
     }
 
     /// Waits until the connection may be read. Its incomplete request lacks `missing_bytes`.
@@ -60,7 +117,7 @@ impl<'a> Reception<'a> {
     pub(super) async fn admit(&mut self, missing_bytes: usize) -> bool {
         let Connection { shard, activity, .. } = self.connection;
         let memory = &shard.clients.memory;
-        let has_room = !activity.is_slow() && memory.share(Pool::Requests).has_room();
+        let has_room = !self.is_slow() && memory.share(Pool::Requests).has_room();
         let may_read = has_room
             || self.bytes < SMALL_BYTES && !memory.is_full_of_left()
             || self.reserved.is_some()
@@ -82,15 +139,22 @@ impl<'a> Reception<'a> {
         stream.set_read_ahead(false);
         // A request must not wait for another client, or out a quota, with a grant.
         order::wait_until_unblocked(self.connection).await;
-        let step_bytes = missing_bytes.min(self.bytes.max(STEP_BYTES_MIN));
-        let whole = account.acquire(Pool::Reserve, self.bytes + missing_bytes);
-        let grant = match missing_bytes {
-            0 => Either::First(account.acquire(Pool::Requests, SMALL_BYTES).await),
-            _ if activity.is_slow() => Either::Second(whole.await),
-            _ => race(account.acquire(Pool::Requests, step_bytes), whole).await,
+        let memory = &shard.clients.memory;
+        let step = |bytes| account.acquire(Pool::Requests, bytes);
+        let whole = |pool| account.acquire(pool, self.bytes + missing_bytes);
+        let grant = if missing_bytes == 0 {
+            if memory.is_full_of_left() {
+                race(step(SMALL_BYTES), memory.left_drained.notified()).await;
+            }
+            return;
+        } else if self.is_slow() {
+            Either::Second(whole(Pool::SlowReserve).await)
+        } else {
+            race(step(missing_bytes.min(self.bytes.max(STEP_BYTES_MIN))), whole(Pool::Reserve))
+                .await
         };
-        let has_ample_room =
-            shard.clients.memory.share(Pool::Requests).has_ample_room(missing_bytes);
+        self.lapses_at = (!self.is_slow()).then(|| shard.reactor.now() + GRANT_TIME);
+        let has_ample_room = memory.share(Pool::Requests).has_ample_room(missing_bytes);
         let _counted_from_now = match grant {
             // The next slow client then has its turn at once.
             Either::Second(turn) if has_ample_room => {
@@ -99,7 +163,7 @@ impl<'a> Reception<'a> {
             }
             Either::Second(whole) => self.reserved.replace(whole),
             Either::First(step) => {
-                self.granted_bytes = step.bytes().min(missing_bytes);
+                self.granted_bytes = step.bytes();
                 Some(step)
             }
         };

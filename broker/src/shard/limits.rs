@@ -16,7 +16,7 @@ pub(crate) struct Pools {
     /// The rate of moves between log directories.
     pub(super) relocation: SharedPool,
     /// The memory for requests and responses, by [`super::memory::Pool`].
-    pub(super) requests: [SharedPool; 4],
+    pub(super) requests: [SharedPool; 5],
     /// The memory for large compressed batches of producers, and of the cleaners.
     pub(super) decompression: [SharedPool; 2],
     /// The memory for write buffers and caches of batches.

@@ -1,5 +1,5 @@
 //! Counts the bytes of requests and responses against `queued.max.request.bytes`, which is divided
-//! into four pools. docs/internals/memory.md has the order in which they are taken.
+//! into five pools. docs/internals/memory.md has the order in which they are taken.
 //!
 //! Bytes that exist are counted at once, even beyond a pool's capacity. Whoever is about to create
 //! more waits in the pool's queue. Work for a client that has left counts until it ends.
@@ -26,6 +26,8 @@ pub(crate) enum Pool {
     Requests,
     /// Whole requests that had to wait. None of them needs more, so this pool always drains.
     Reserve,
+    /// The same for slow clients, who would keep the others out of the reserve for long.
+    SlowReserve,
     /// Responses that are being built or sent. Those that wait for a piece can fill it.
     Responses,
     /// The next piece of a response that is sent from files, while `Responses` has no room.
@@ -33,9 +35,13 @@ pub(crate) enum Pool {
 }
 
 impl Pool {
-    pub(crate) const ALL: [Self; 4] =
-        [Self::Requests, Self::Reserve, Self::Responses, Self::Pieces];
-    const SIXTEENTHS: [usize; 4] = [9, 2, 4, 1];
+    pub(crate) const ALL: [Self; 5] =
+        [Self::Requests, Self::Reserve, Self::SlowReserve, Self::Responses, Self::Pieces];
+    const SIXTEENTHS: [usize; 5] = [9, 1, 1, 4, 1];
+
+    fn is_of_requests(self) -> bool {
+        matches!(self, Self::Requests | Self::Reserve | Self::SlowReserve)
+    }
 }
 
 /// A shard's part of one pool.
@@ -74,6 +80,11 @@ impl Share {
         self.room_within(self.capacity.get() / 4 * 3) >= bytes
     }
 
+    /// Returns whether the pool would exceed its capacity by at most a quarter with `bytes` more.
+    pub(crate) fn can_take_back(&self, bytes: usize) -> bool {
+        self.pool.lent() as usize + bytes <= self.capacity.get() / 4 * 5
+    }
+
     fn set_held(&self, bytes: usize) {
         self.held_bytes.set(bytes);
         let (mut loan, held) = (self.loan.borrow_mut(), bytes as u64);
@@ -101,22 +112,24 @@ impl Share {
 
 /// All accounts of a shard.
 pub(crate) struct Ledger {
-    shares: [Share; 4],
+    shares: [Share; 5],
     shards: usize,
     /// Of the requests, those of clients that have left, and the produces that have begun.
     left_bytes: Cell<usize>,
     produce_bytes: Cell<usize>,
+    /// Notified while [`Self::is_full_of_left`] is false.
+    pub(crate) left_drained: Notify,
     /// Each response that is being sent from files has a clone.
     streams: Rc<()>,
 }
 
 impl Ledger {
     /// Returns the ledger of one of `shards`, which divide `bytes` and have the same `pools`.
-    pub(crate) fn new(pools: [SharedPool; 4], bytes: usize, shards: usize) -> Rc<Self> {
+    pub(crate) fn new(pools: [SharedPool; 5], bytes: usize, shards: usize) -> Rc<Self> {
         let shares = Pool::ALL.map(|which| {
             let pool = pools[which as usize].clone();
             let capacity = (bytes / 16 * Pool::SIXTEENTHS[which as usize]).max(1);
-            let is_exact = matches!(which, Pool::Reserve | Pool::Pieces);
+            let is_exact = !matches!(which, Pool::Requests | Pool::Responses);
             Share {
                 full_capacity: capacity,
                 capacity: capacity.into(),
@@ -127,8 +140,8 @@ impl Ledger {
                 pool,
             }
         });
-        let (left_bytes, produce_bytes, streams) = Default::default();
-        Rc::new(Self { shares, shards, left_bytes, produce_bytes, streams })
+        let (left_bytes, produce_bytes, left_drained, streams) = Default::default();
+        Rc::new(Self { shares, shards, left_bytes, produce_bytes, left_drained, streams })
     }
 
     pub(crate) fn share(&self, pool: Pool) -> &Share {
@@ -193,7 +206,7 @@ impl Ledger {
 /// What one connection holds.
 pub(crate) struct Account {
     ledger: Rc<Ledger>,
-    held_bytes: [Cell<usize>; 4],
+    held_bytes: [Cell<usize>; 5],
     has_left: Cell<bool>,
 }
 
@@ -223,7 +236,8 @@ impl Account {
     /// Notes that the client sends no more requests, and may be gone.
     pub(crate) fn leave(&self) {
         if !self.has_left.replace(true) {
-            let requests = self.held_bytes(Pool::Requests) + self.held_bytes(Pool::Reserve);
+            let pools = Pool::ALL.into_iter().filter(|pool| pool.is_of_requests());
+            let requests: usize = pools.map(|pool| self.held_bytes(pool)).sum();
             self.ledger.left_bytes.update(|left| left + requests);
         }
     }
@@ -232,8 +246,11 @@ impl Account {
         let (share, change) = (self.ledger.share(pool), |bytes| bytes + after - before);
         self.held_bytes[pool as usize].update(change);
         share.set_held(change(share.held_bytes.get()));
-        if self.has_left.get() && matches!(pool, Pool::Requests | Pool::Reserve) {
+        if self.has_left.get() && pool.is_of_requests() {
             self.ledger.left_bytes.update(change);
+            if !self.ledger.is_full_of_left() {
+                self.ledger.left_drained.notify_all();
+            }
         }
     }
 }

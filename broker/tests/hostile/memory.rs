@@ -12,6 +12,7 @@ use ringlane_wire::messages::find_coordinator::FindCoordinatorRequest;
 use ringlane_wire::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
 use ringlane_wire::messages::offset_fetch::OffsetFetchRequest;
 use ringlane_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
+use ringlane_wire::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
 use ringlane_wire::{ErrorCode, Records, frame};
 
 use super::topic_id;
@@ -164,6 +165,21 @@ fn answers_that_nobody_reads_are_bounded_together() {
     assert_serves(&broker.address);
     assert_grew_little(&broker, before_kib);
     drop(deaf);
+}
+
+/// The assignments reach the coordinator only after the fetch's response has been sent.
+#[test]
+fn requests_behind_a_response_that_nobody_reads_are_bounded_together() {
+    let broker = Broker::start(&SETTINGS);
+    topic_id(&broker.address);
+    (0..16).for_each(|_| produce_one_mib(&broker.address));
+    let (before_kib, assignment) = (broker.memory_peak_kib(), vec![0; 7 * MIB]);
+    let assignments = vec![SyncGroupRequestAssignment { member_id: "", assignment: &assignment }];
+    let sync = SyncGroupRequest { group_id: "late", assignments, ..Default::default() };
+    let sync = join(frame::encode_request(3, 2, None, &sync).expect("a request"));
+    let frames = [fetch_all(), sync].concat();
+    let _deaf: Vec<Raw> = (0..30).map(|_| Raw::send(&broker.address, &frames)).collect();
+    assert_grew_little(&broker, before_kib);
 }
 
 /// A client that leaves while its requests wait at the bound on requests under way is noticed, though nothing is read from

@@ -208,7 +208,7 @@ pub fn validate_with<'a>(
 }
 
 /// Validates `records` without holding more of them than one record of `held_bytes_max`. `None` if
-/// they have a larger one, which only [`validate_with`] can judge.
+/// they have a larger one that is within the limits.
 ///
 /// # Errors
 /// As [`validate_with`]. Of several faults, this one finds the earliest.

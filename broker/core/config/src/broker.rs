@@ -462,8 +462,9 @@ settings! {
         "Maximum requests in flight on one connection. At the limit, the broker pauses reading \
          from it.";
     dynamic max_connections: i32 = i32::MAX, "max.connections", within(0, i32::MAX),
-        "Maximum client connections to this broker. Further ones are closed. With the prefix \
-         listener.name.NAME., it limits one listener.";
+        "Maximum client connections to this broker. Further ones are closed. The default allows \
+         one for each 64 KiB of the broker's memory. With the prefix listener.name.NAME., it \
+         limits one listener.";
     dynamic max_connections_per_ip: i32 = i32::MAX, "max.connections.per.ip", within(0, i32::MAX),
         "Maximum client connections from one IP address, HTTP included. Further ones are closed.";
     dynamic max_connections_per_ip_overrides: AddressOverrides = AddressOverrides::default(),

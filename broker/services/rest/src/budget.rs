@@ -323,15 +323,16 @@ impl Charge {
     /// request of its source is about to make room. So the bodies for an offline topic do not get
     /// beyond their limit one by one.
     pub(crate) fn grow_as_first(&mut self, amount: usize) -> Result<()> {
+        let Err(refusal) = self.grow_in_turn(amount) else { return Ok(()) };
         let (budget, source) = (&self.account.budget, self.account.source());
-        if !self.account.has_room(amount)
-            && source.settled.load(Relaxed) == 0
+        if source.settled.load(Relaxed) == 0
             && (budget.used() <= budget.total_max || budget.settled.load(Relaxed) == 0)
             && !budget.is_overdrawn.swap(true, Relaxed)
         {
             self.enter(Stage::Overdrawing);
+            return self.grow_in_turn(amount);
         }
-        self.grow_in_turn(amount)
+        Err(refusal)
     }
 
     /// Says that it grows no more.

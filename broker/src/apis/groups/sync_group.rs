@@ -23,9 +23,8 @@ pub(crate) async fn handle(mut request: Request) -> Handled {
         }
         sync_request(&request, &message)
     };
-    request.release_frame();
     Ok(Started::Waiting(Box::pin(async move {
-        request.held.assert_holds_nothing();
+        request.release_frame();
         let group_id = asked.group_id.clone();
         let answer = groups::ask(&request.shard, &group_id, move |groups, token, now| {
             groups.sync(&SyncRequest { token, ..asked }, now)

@@ -55,12 +55,12 @@ struct Fetch {
 pub(crate) async fn handle(mut request: Request) -> Handled {
     let message: ShareFetchRequest = request.decode()?;
     let (begun, max_wait) = (begin(&request, &message).await, max_wait(&message));
-    request.release_frame();
     match begun {
         Ok((fetch, applied)) => Ok(Started::Waiting(Box::pin(fetch.run(request, applied)))),
         Err(error_code) => {
             if error_code == ErrorCode::SHARE_SESSION_LIMIT_REACHED {
                 // As in Kafka, so that the client does not spin.
+                request.release_frame();
                 request.shard.reactor.sleep(max_wait).await;
             }
             request.answer(&ShareFetchResponse { error_code, ..Default::default() })
@@ -161,7 +161,8 @@ impl Fetch {
         }
     }
 
-    async fn run(mut self, request: Request, applied: Applied) -> ResponseAction {
+    async fn run(mut self, mut request: Request, applied: Applied) -> ResponseAction {
+        request.release_frame();
         if !self.demand.is_met() && !self.session.partitions.is_empty() {
             self.fill(&request).await;
         }

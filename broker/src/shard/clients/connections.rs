@@ -130,16 +130,16 @@ impl Connections {
         let now = shard.reactor.now();
         if self.logged.get().is_none_or(|logged| now - logged >= LOG_INTERVAL) {
             self.logged.set(Some(now));
-            let (limit, remedy) = match self.max(shard).1 {
+            let (max, cause) = self.max(shard);
+            let (limit, remedy) = match cause {
                 LimitReached::Memory => {
                     ("the memory", "give the broker more memory, or set max.connections")
                 }
                 _ => ("the open file limit (RLIMIT_NOFILE)", FILES_REMEDY),
             };
             warn!(
-                "rejecting new connections: this core has {} connections, the most that its share \
-                 of {limit} allows; {remedy}",
-                self.here.get()
+                "rejecting new connections: this core has {max} connections, the most that its share \
+                 of {limit} allows; {remedy}"
             );
         }
     }

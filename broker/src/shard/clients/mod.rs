@@ -58,7 +58,7 @@ impl ClientsState {
     pub(super) fn new(
         reactor: &Reactor,
         config: &BrokerConfig,
-        memory: [SharedPool; 4],
+        memory: [SharedPool; 5],
         decompression: [SharedPool; 2],
     ) -> Self {
         let shards = reactor.shard_count();

@@ -2,10 +2,12 @@
 //! whose stalled clients hold memory that others wait for.
 
 use std::cell::{Cell, RefCell};
+use std::future::poll_fn;
 use std::rc::Rc;
+use std::task::Poll;
 use std::time::Duration;
 
-use ringlane_reactor::{Instant, Reactor, race};
+use ringlane_reactor::{Instant, Reactor};
 use ringlane_sorted::SortedMap;
 use ringlane_transport::Stream;
 
@@ -83,9 +85,13 @@ impl OpenConnections {
     /// Closes stalled connections while claims wait for their memory, as long as the shard lives.
     pub(crate) async fn evict_stalled(&self, reactor: &Reactor, memory: &Ledger) {
         loop {
-            let [first, second, third, fourth] =
-                Pool::ALL.map(|it| memory.share(it).pool.contended());
-            race(race(first, second), race(third, fourth)).await;
+            let mut pools = Pool::ALL.map(|it| Box::pin(memory.share(it).pool.contended()));
+            poll_fn(|cx| match pools.iter_mut().any(|pool| pool.as_mut().poll(cx).is_ready()) {
+                true => Poll::Ready(()),
+                false => Poll::Pending,
+            })
+            .await;
+            drop(pools);
             self.all.borrow().values().for_each(|activity| activity.check_for_stall());
             let next_check = reactor.now() + CHECK_INTERVAL;
             while reactor.now() < next_check

@@ -8,7 +8,7 @@ use super::*;
 const MIB: usize = 1 << 20;
 
 fn ledgers<const N: usize>(bytes: usize) -> [Rc<Ledger>; N] {
-    let pools = <[SharedPool; 4]>::default();
+    let pools = <[SharedPool; 5]>::default();
     [(); N].map(|()| Ledger::new(pools.clone(), bytes, N))
 }
 

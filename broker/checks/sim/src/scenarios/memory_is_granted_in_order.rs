@@ -5,9 +5,9 @@ use std::time::Duration;
 use ringlane_batch::Codec;
 use ringlane_reactor::sim::{DiskFaults, Options};
 use ringlane_reactor::{Queue, Reactor, join_all};
-use ringlane_wire::messages::ApiVersionsRequest;
 use ringlane_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use ringlane_wire::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
+use ringlane_wire::messages::{ApiVersionsRequest, MetadataRequest};
 
 use super::{SEEDS, create};
 use crate::client::{Acks, Client, Connection, ProduceSpec, batch_of, produce_request};
@@ -115,6 +115,45 @@ fn a_slow_producer_is_not_overtaken_for_ever() {
         let _flood = flood(reactor);
         reactor.sleep(SECOND).await;
         produce().await;
+    });
+}
+
+#[test]
+fn a_large_slow_request_does_not_keep_incomplete_prompt_ones_from_finishing() {
+    let settings = ["socket.request.max.bytes=600000", "queued.max.request.bytes=1"];
+    serving(0, &settings).client(async |client: Client| {
+        let reactor = client.reactor();
+        let send = async |reactor: Reactor, bytes, pause| {
+            let mut connection = connect(&reactor).await;
+            let sent = connection.send_padded(&MetadataRequest::default(), bytes, pause).await;
+            sent.and(connection.receive().await).expect("it is served");
+        };
+        let _slow = reactor.spawn(Queue::Client, send(reactor.clone(), 590_000, SECOND));
+        reactor.sleep(3 * SECOND).await;
+        let began = reactor.now();
+        let prompt = |_| reactor.spawn(Queue::Client, send(reactor.clone(), 200_000, SECOND / 100));
+        join_all((0..20).map(prompt).collect()).await;
+        assert!(reactor.now() - began < 5 * SECOND);
+    });
+}
+
+#[test]
+fn a_crowd_of_new_slow_clients_holds_up_a_prompt_producer_only_briefly() {
+    serving(0, SETTINGS).client(async |mut client: Client| {
+        let reactor = client.reactor().clone();
+        let send = async |reactor: Reactor| {
+            let mut connection = connect(&reactor).await;
+            connection.send_padded(&MetadataRequest::default(), 290_000, SECOND).await
+        };
+        let start = |_| reactor.spawn(Queue::Client, send(reactor.clone()));
+        let _crowd = Vec::from_iter((0..12).map(start));
+        reactor.sleep(SECOND / 2).await;
+        for offset in 0..10 {
+            let began = reactor.now();
+            assert_eq!(client.produce(&spec(100_000)).await.ok(), Some(offset));
+            assert!(reactor.now() - began < 4 * SECOND, "{offset}");
+            reactor.sleep(SECOND).await;
+        }
     });
 }
 

@@ -104,7 +104,7 @@ async fn start_in_turn(request: Request, partitions: u64) -> ResponseAction {
     }
 }
 
-fn start(mut request: Request, turn: Option<Box<Loan>>) -> Handled {
+fn start(request: Request, turn: Option<Box<Loan>>) -> Handled {
     let (shard, message) =
         (&request.shard, read_fetch(&mut Reader::new(request.body()), request.version)?);
     if turn.is_none()
@@ -140,8 +140,6 @@ fn start(mut request: Request, turn: Option<Box<Loan>>) -> Handled {
     }
     let max_wait = Duration::from_millis(message.max_wait_ms.max(0) as u64);
     let (deadline, bytes_min) = (now + session.limit_wait(max_wait), message.min_bytes.max(0));
-    drop(message);
-    request.release_frame();
     let fetch = Fetch {
         kind,
         session,
@@ -163,6 +161,7 @@ fn start(mut request: Request, turn: Option<Box<Loan>>) -> Handled {
 impl Fetch {
     async fn run(mut self) -> ResponseAction {
         let shard = self.request.shard.clone();
+        self.request.release_frame();
         self.fill(&shard).await;
         let by_shard = self.plan.active().iter().zip(&self.results).filter_map(|(slot, result)| {
             Some((self.plan.entry(*slot).route.as_ref().ok()?.owner, result.batches.len()))

@@ -19,8 +19,8 @@ use crate::shard::Shard;
 const RECOMPRESSED_INLINE_MAX: usize = 16 << 10;
 /// Compressed batches are expected to grow at least this much.
 const EXPANSION_MIN: usize = 2;
-/// A batch with a larger record is not validated as a stream.
-const STREAMED_RECORD_BYTES_MAX: usize = 1 << 20;
+/// A stream has memory for a record of this size, and begins again with more for a larger one.
+const RECORD_BYTES_FIRST: usize = 1 << 20;
 
 /// Returns how many bytes the codec decompresses in a few milliseconds.
 fn decompressed_inline_max(codec: Codec) -> usize {
@@ -43,18 +43,16 @@ pub(super) async fn validate_beside(
     records: &[u8],
     limits: &Limits,
 ) -> Result<Correction, ProduceResult> {
-    let (own_limits, most) =
-        (limits.clone(), limits.record_bytes_max.min(STREAMED_RECORD_BYTES_MAX));
-    let memory = codec_of(records).stream_bytes(payload_of(records)).saturating_add(2 * most);
-    let stream = move |records: &[u8]| Ok(validate_as_stream(records, &own_limits, most)?);
-    if let Some(correction) = compute(shard, records, memory, stream).await? {
-        return Ok(correction);
+    let (stream_bytes, mut most) =
+        (codec_of(records).stream_bytes(payload_of(records)), RECORD_BYTES_FIRST);
+    loop {
+        let (own_limits, memory) = (limits.clone(), stream_bytes.saturating_add(2 * most));
+        let stream = move |records: &[u8]| Ok(validate_as_stream(records, &own_limits, most)?);
+        match compute(shard, records, memory, stream).await? {
+            Some(correction) => return Ok(correction),
+            None => most *= 4,
+        }
     }
-    let validate = move |records: &[u8], limits: &Limits| {
-        let batch = validate_with(records, limits, &mut Decompressor::new())?;
-        Ok(batch.correction())
-    };
-    compute_whole(shard, records, limits, validate).await
 }
 
 fn payload_of(records: &[u8]) -> &[u8] {

@@ -7,12 +7,18 @@ use std::iter::from_fn;
 use ringlane_command::failure::Failure;
 use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Value};
-use serde_saphyr::{DuplicateKeyPolicy, NonFiniteFloatPolicy, Spanned};
+use serde_saphyr::budget::BudgetBreach;
+use serde_saphyr::{
+    DuplicateKeyPolicy, Error, MessageFormatter, NonFiniteFloatPolicy, Spanned,
+    UserMessageFormatter,
+};
 
 use super::scalars;
 
-/// Aliases may expand to this much. A few nested ones would fill any memory.
-const NODES_MAX: usize = 8 << 20;
+/// More than the largest file can have.
+const NODES_MAX: usize = 64 << 20;
+/// All aliases of a file may expand to so many values. A few nested ones would fill any memory.
+const ALIASED_MAX: usize = 500_000;
 
 const KEY_IS_NO_STRING: &str =
     "a mapping key must be a string; expand a template before you apply it";
@@ -70,6 +76,7 @@ impl Part<'_> {
             with_snippet: false,
             duplicate_keys: DuplicateKeyPolicy::PassThrough,
             non_finite_float_policy: NonFiniteFloatPolicy::PassThrough,
+            alias_limits: serde_saphyr::alias_limits! { max_total_replayed_events: ALIASED_MAX },
             budget: serde_saphyr::budget! {
                 max_nodes: NODES_MAX,
                 max_events: 2 * NODES_MAX,
@@ -79,10 +86,11 @@ impl Part<'_> {
                 enforce_alias_anchor_ratio: false,
             },
         };
-        let nodes: Vec<Spanned<Node>> =
-            serde_saphyr::from_str_multiple_with_options(self.text, options).map_err(|error| {
-                format!("{}: {error}", self.place(error.location().map_or(1, |at| at.line())))
-            })?;
+        let nodes = serde_saphyr::from_str_multiple_with_options(self.text, options);
+        let nodes: Vec<Spanned<Node>> = nodes.map_err(|error| {
+            let line = error.location().map_or(1, |at| at.line());
+            format!("{}: {}", self.place(line), explain(&error))
+        })?;
         let document = |node: &Spanned<Node>| {
             let mut repeated = None;
             let value = self.value(node, false, &mut repeated)?;
@@ -139,6 +147,20 @@ impl Part<'_> {
         }
         let resolved = resolves.then(|| scalars::resolve(text, is_typed)).flatten();
         Ok(resolved.unwrap_or_else(|| text.to_owned()).into())
+    }
+}
+
+fn explain(error: &Error) -> String {
+    match error {
+        Error::AliasError { error, .. } => explain(error),
+        Error::Budget { breach: BudgetBreach::Depth { .. }, .. } => {
+            "the YAML is nested too deeply".into()
+        }
+        Error::Budget { .. } | Error::AliasReplayLimitExceeded { .. } => {
+            "the YAML aliases expand beyond the size limit; replace them with their values".into()
+        }
+        Error::RecursiveReferencesRequireWeakTypes { .. } => "a YAML alias refers to itself".into(),
+        other => UserMessageFormatter.format_message(other).into_owned(),
     }
 }
 

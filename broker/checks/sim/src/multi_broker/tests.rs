@@ -3,7 +3,7 @@
 
 use crate::multi_broker::secured::Security;
 use crate::multi_broker::seeds::{run, try_run};
-use crate::tests::run_seeds;
+use crate::tests::{Seeds, run_seeds};
 
 /// How many cluster seeds the slices take in every test run.
 const CLUSTER_SEEDS: u64 = 8;
@@ -37,7 +37,7 @@ fn every_invariant_holds_with_three_brokers_in_slice_3() {
 /// Its seeds follow those of the slices, so that it also checks the invariants in further runs.
 #[test]
 fn a_seed_of_three_brokers_replays_its_run() {
-    for seed in CLUSTER_SEEDS..CLUSTER_SEEDS + 2 {
+    for seed in (Seeds { plain: 1, long: 2 }).into_iter().map(|seed| CLUSTER_SEEDS + seed) {
         assert_eq!(run(seed, 3), run(seed, 3));
     }
 }

@@ -504,8 +504,8 @@ async fn read_requests(connection: &Rc<Connection>, inbound: Inbound) -> End {
         }
         let has_room = reception.admit(assembler.missing_bytes()).await;
         stream.set_read_ahead(has_room && first_reads == 0);
+        assembler.set_frugal(!has_room || first_reads > 0);
         first_reads = first_reads.saturating_sub(1);
-        assembler.set_frugal(!has_room);
         let limits = connection.login_limits();
         assembler.set_max_bytes(limits.map_or(bytes_max, |limits| limits.frame_bytes));
         let read = stream.read_frames(&mut assembler, |frame| frames.push_back(frame));

@@ -22,6 +22,11 @@ const STEP_BYTES_MIN: usize = 1280 << 10;
 /// A grant lasts for so long, and one second more for each MiB that arrives.
 const GRANT_TIME: Duration = Duration::from_millis(200);
 const TIME_PER_MIB: Duration = Duration::from_secs(1);
+/// A grant from the reserve also lapses after such a silence, because few fit there at once.
+const RESERVE_SILENCE: Duration = Duration::from_millis(25);
+
+/// A request is unusual above this size, and above twice the longest one of its connection.
+const USUAL_BYTES: usize = 64 << 10;
 
 /// The memory of the requests that have not begun.
 pub(super) struct Reception<'a> {
@@ -39,6 +44,7 @@ pub(super) struct Reception<'a> {
     lapses_at: Option<Instant>,
     /// The first request has lost a grant from the reserve, and counts as slow.
     has_lapsed: bool,
+    longest_bytes: usize,
 }
 
 impl<'a> Reception<'a> {
@@ -54,6 +60,7 @@ impl<'a> Reception<'a> {
             counted,
             lapses_at,
             has_lapsed,
+            longest_bytes: 0,
         }
     }
 
@@ -74,6 +81,7 @@ impl<'a> Reception<'a> {
     /// Returns the memory of the first request, which has `bytes`.
     pub(super) fn take(&mut self, bytes: usize) -> MemoryReservation {
         (self.bytes, self.lapses_at, self.has_lapsed) = (self.bytes - bytes, None, false);
+        self.longest_bytes = self.longest_bytes.max(bytes);
         self.reserved.take().unwrap_or_else(|| self.counted.split_off(bytes))
     }
 
@@ -81,10 +89,18 @@ impl<'a> Reception<'a> {
         self.has_lapsed || self.connection.activity.is_slow()
     }
 
+    /// Nothing shows yet that the client can send such a request promptly. So these leave a quarter
+    /// of the pool to the clients that have done so.
+    fn is_unusual(&self, missing_bytes: usize) -> bool {
+        self.bytes + missing_bytes > USUAL_BYTES.max(2 * self.longest_bytes)
+    }
+
     /// Awaits `read`, and gives up a grant whose time runs out meanwhile.
     pub(super) async fn read<T>(&mut self, mut read: Pin<&mut impl Future<Output = T>>) -> T {
         while let Some(at) = self.lapses_at {
-            let lapse = Box::pin(self.connection.shard.reactor.sleep_until(at));
+            let reactor = &self.connection.shard.reactor;
+            let silence = if self.reserved.is_some() { RESERVE_SILENCE } else { GRANT_TIME };
+            let lapse = Box::pin(reactor.sleep_until(at.min(reactor.now() + silence)));
             match race(read.as_mut(), lapse).await {
                 Either::First(result) => return result,
                 Either::Second(()) => self.lapse(),
@@ -117,7 +133,9 @@ impl<'a> Reception<'a> {
     pub(super) async fn admit(&mut self, missing_bytes: usize) -> bool {
         let Connection { shard, activity, .. } = self.connection;
         let memory = &shard.clients.memory;
-        let has_room = !self.is_slow() && memory.share(Pool::Requests).has_room();
+        let (requests, is_unusual) = (memory.share(Pool::Requests), self.is_unusual(missing_bytes));
+        let has_room = !self.is_slow()
+            && if is_unusual { requests.has_ample_room(1) } else { requests.has_room() };
         let may_read = has_room
             || self.bytes < SMALL_BYTES && !memory.is_full_of_left()
             || self.reserved.is_some()
@@ -149,6 +167,9 @@ impl<'a> Reception<'a> {
             return;
         } else if self.is_slow() {
             Either::Second(whole(Pool::SlowReserve).await)
+        } else if self.is_unusual(missing_bytes) && !memory.is_half_full() {
+            // No produces are about to make room, so its steps would take the last quarter.
+            Either::Second(whole(Pool::Reserve).await)
         } else {
             race(step(missing_bytes.min(self.bytes.max(STEP_BYTES_MIN))), whole(Pool::Reserve))
                 .await

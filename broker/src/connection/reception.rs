@@ -166,7 +166,8 @@ impl<'a> Reception<'a> {
             }
             return;
         } else if self.is_slow() {
-            Either::Second(whole(Pool::SlowReserve).await)
+            race(account.acquire_if_ample(&shard.reactor, missing_bytes), whole(Pool::SlowReserve))
+                .await
         } else if self.is_unusual(missing_bytes) && !memory.is_half_full() {
             // No produces are about to make room, so its steps would take the last quarter.
             Either::Second(whole(Pool::Reserve).await)

@@ -8,7 +8,7 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlane_reactor::{Loan, Notify, Reactor, SharedPool, race};
+use ringlane_reactor::{Loan, Notify, Reactor, Semaphore, SharedPool, race};
 
 /// So much of a request is read whatever the pools hold: small requests are always served, unless
 /// work for clients that have left fills the shard's part.
@@ -119,6 +119,7 @@ pub(crate) struct Ledger {
     produce_bytes: Cell<usize>,
     /// Notified while [`Self::is_full_of_left`] is false.
     pub(crate) left_drained: Notify,
+    slow_turn: Semaphore,
     /// Each response that is being sent from files has a clone.
     streams: Rc<()>,
 }
@@ -140,8 +141,16 @@ impl Ledger {
                 pool,
             }
         });
-        let (left_bytes, produce_bytes, left_drained, streams) = Default::default();
-        Rc::new(Self { shares, shards, left_bytes, produce_bytes, left_drained, streams })
+        let (left_bytes, produce_bytes, left_drained, slow_turn, streams) = Default::default();
+        Rc::new(Self {
+            shares,
+            shards,
+            left_bytes,
+            produce_bytes,
+            left_drained,
+            slow_turn,
+            streams,
+        })
     }
 
     pub(crate) fn share(&self, pool: Pool) -> &Share {
@@ -231,6 +240,20 @@ impl Account {
             share.loan.borrow_mut().merge(loan);
         }
         self.take(pool, bytes)
+    }
+
+    /// Takes `bytes` of the requests' pool once that has ample room. This is no claim, which would
+    /// hold up the prompt clients behind it. So the first caller of each shard has to poll.
+    pub(crate) async fn acquire_if_ample(
+        self: &Rc<Self>,
+        reactor: &Reactor,
+        bytes: usize,
+    ) -> MemoryReservation {
+        let _turn = self.ledger.slow_turn.acquire().await;
+        while !self.ledger.share(Pool::Requests).has_ample_room(bytes) {
+            reactor.sleep(REPAY_DELAY).await;
+        }
+        self.take(Pool::Requests, bytes)
     }
 
     /// Notes that the client sends no more requests, and may be gone.

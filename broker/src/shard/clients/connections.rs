@@ -138,8 +138,8 @@ impl Connections {
                 _ => ("the open file limit (RLIMIT_NOFILE)", FILES_REMEDY),
             };
             warn!(
-                "rejecting new connections: this core has {max} connections, the most that its share \
-                 of {limit} allows; {remedy}"
+                "rejecting new connections: this core has {max} connections, the most that its \
+                 share of {limit} allows; {remedy}"
             );
         }
     }

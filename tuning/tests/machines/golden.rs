@@ -48,7 +48,7 @@ fn only_the_tuned_machine_is_well() {
 #[test]
 fn every_knob_is_known_by_some_machine_and_mended_on_some() {
     let mut well = CpuSet::default();
-    let mut mend = CpuSet::default();
+    let mut changed = CpuSet::default();
     for name in NAMES {
         let report = check(&Tree::named(name).machine(), |_| true);
         let of = |verdict| {
@@ -56,10 +56,10 @@ fn every_knob_is_known_by_some_machine_and_mended_on_some() {
             knobs.filter(move |(_, k)| k.verdict() == verdict).map(|(at, _)| at).collect::<Vec<_>>()
         };
         well = well.iter().chain(of(Verdict::Well)).collect();
-        mend = mend.iter().chain(of(Verdict::Change)).collect();
+        changed = changed.iter().chain(of(Verdict::Change)).collect();
     }
     let all: CpuSet = (0..HOST_SETTINGS.len()).collect();
-    assert_eq!((&well, &mend), (&all, &all), "knobs by their place in the list");
+    assert_eq!((&well, &changed), (&all, &all), "knobs by their place in the list");
 }
 
 #[test]

@@ -203,7 +203,7 @@ impl Stream {
             let (sent, unsent) = self.send(parts, more).await;
             parts = unsent;
             match sent {
-                // On a socket with O_NONBLOCK, the ring stops waiting for a peer that ended its side.
+                // With O_NONBLOCK, the ring does not wait for a peer that has ended its side.
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                     Box::pin(self.writable()).await?
                 }

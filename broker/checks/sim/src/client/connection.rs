@@ -98,8 +98,8 @@ impl Connection {
         self.write(version, request).await
     }
 
-    /// Like [`Self::send`], with `padding` bytes after the message, which a broker ignores. It sends
-    /// 16 KiB at a time, with a `pause` after each piece.
+    /// Like [`Self::send`], with `padding` bytes after the message, which a broker ignores. It
+    /// sends 16 KiB at a time, with a `pause` after each piece.
     pub(crate) async fn send_padded<R: Request>(
         &mut self,
         request: &R,

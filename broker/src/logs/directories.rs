@@ -21,7 +21,7 @@ use super::disks::inventory::{self, Withdrawal};
 use super::disks::missing;
 use super::offline::take_offline;
 use super::recovery::{OpenDirectory, everywhere};
-use super::{drive_speed, journal_size, links, managers};
+use super::{journal_size, links, managers};
 use crate::shard::Shard;
 use crate::shard::log_dirs::LogDirs;
 use crate::start_error::{StartError, failed};
@@ -303,11 +303,7 @@ impl LogDirectories {
 
     /// Creates the log managers of all shards, and deletes the logs that were reassigned.
     pub(crate) async fn create_managers(&self, shard: &Rc<Shard>) {
-        let mut open = Vec::new();
-        for directory in self.open.iter().map(OpenDirectory::for_shards) {
-            let write_once = drive_speed::choose(shard, &directory.path).await;
-            open.push((directory, write_once));
-        }
+        let open = Vec::from_iter(self.open.iter().map(OpenDirectory::for_shards));
         let generation = self.open.iter().map(|open| open.generation).max().unwrap_or(0);
         let image = shard.controller().image();
         let largest_batch = journal_size::largest_batch(&shard.settings(&image), &image);

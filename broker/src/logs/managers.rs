@@ -7,9 +7,7 @@ use ringlane_config::BrokerConfig;
 use ringlane_reactor::Queue;
 use ringlane_sorted::SortedMap;
 use ringlane_storage::journal::JournalConfig;
-use ringlane_storage::{
-    IoConfig, LogManager, LogManagerConfig, OpenLogs, SharedResources, WriteOnceConfig,
-};
+use ringlane_storage::{IoConfig, LogManager, LogManagerConfig, OpenLogs, SharedResources};
 
 use super::journal_size;
 use super::offline::watch;
@@ -19,7 +17,7 @@ use crate::shard::Shard;
 /// Returns the managers by the index of their directory, and watches each for a failure.
 pub(super) fn create(
     shard: &Rc<Shard>,
-    open: &[(FoundDirectory, WriteOnceConfig)],
+    open: &[FoundDirectory],
     largest_batch: u64,
 ) -> SortedMap<usize, LogManager> {
     let config = manager_config(shard, open.len());
@@ -34,9 +32,8 @@ pub(super) fn create(
     };
     let files_max =
         shard.descriptors.journal_files_of_each(shard.reactor.shard_count(), open.len());
-    let logs = open.iter().map(|(open, write_once)| {
+    let logs = open.iter().map(|open| {
         let (recovered, mut config) = (open.recovered.clone(), config.clone());
-        config.write_once = *write_once;
         config.io = io_config(&shard.config, shard.reactor.shard().0.into(), open.index);
         if shard.config.journal_auto_size
             && let Ok(space) = shard.reactor.disk().space(&open.path)
@@ -101,6 +98,7 @@ fn manager_config(shard: &Shard, directories: usize) -> LogManagerConfig {
             group_bytes_max: config.journal_group_bytes as usize,
         },
         batch_cache_bytes_max: config.tail_bytes as u64,
+        write_once: ringlane_config::write_once_config(config),
         ..LogManagerConfig::default()
     }
 }

@@ -10,7 +10,6 @@ pub(crate) mod compaction;
 mod copies;
 pub(crate) mod directories;
 pub(crate) mod disks;
-mod drive_speed;
 pub(crate) mod erasure;
 pub(crate) mod full_disk;
 pub(crate) mod high_watermarks;

@@ -20,7 +20,7 @@ use crate::durations::Durations;
 use crate::linux::ThreadUsage;
 use crate::reactor::Reactor;
 use crate::scheduler::{
-    BackgroundWork, EVIDENCE_MAX, FAST_SERVICE, Report, SMALL_COMMIT_BYTES, Scheduler,
+    BackgroundWork, EVIDENCE_MAX, QueueLimit, Report, SMALL_COMMIT_BYTES, Scheduler, Took,
 };
 use crate::semaphore::Semaphore;
 use crate::side::Side;
@@ -64,7 +64,8 @@ struct Handle {
     /// The scheduler's response to the last report.
     prefers_writing_once: Cell<bool>,
     written_max: Cell<u64>,
-    queued_after: Cell<Duration>,
+    queue_limit: Cell<QueueLimit>,
+    has_background: Cell<bool>,
     /// Indexed by [`Lane`], each with the time of its last progress.
     lanes: [Cell<(Progress, Instant)>; 2],
     began_operation: Notify,
@@ -136,6 +137,13 @@ pub struct Operation<'a> {
     cpu_time: Option<Duration>,
 }
 
+/// See [`Device::begin_syncs`].
+#[derive(Clone, Copy)]
+pub struct Syncs {
+    began: Instant,
+    cpu_time: Option<Duration>,
+}
+
 /// Counts as running [`BackgroundWork`] until it is dropped.
 struct Working(Arc<Scheduler>, BackgroundWork);
 
@@ -146,9 +154,6 @@ impl Drop for Working {
 }
 
 impl Device {
-    /// A drive is *fast* if a small durable write takes less than this.
-    pub const FAST_COMMIT: Duration = FAST_SERVICE;
-
     /// Returns a new handle for the device of `directory`, which need not exist yet.
     pub fn new(reactor: &Reactor, directory: &Path) -> Self {
         let scheduler = match &reactor.0 {
@@ -157,7 +162,7 @@ impl Device {
         };
         let earlier_sync_failures =
             scheduler.lock().syncs.get(directory).map_or(0, |it| it.failures);
-        let queued_after = Cell::new(scheduler.lock().estimate.queued_after());
+        let queue_limit = Cell::new(scheduler.lock().estimate.queue_limit());
         Self(Rc::new(Handle {
             earlier_sync_failures,
             reactor: reactor.clone(),
@@ -173,7 +178,8 @@ impl Device {
             next_report: Cell::default(),
             prefers_writing_once: Cell::default(),
             written_max: Cell::default(),
-            queued_after,
+            queue_limit,
+            has_background: Cell::default(),
             lanes: Default::default(),
             began_operation: Notify::new(),
             is_hung: Cell::new(false),
@@ -205,12 +211,13 @@ impl Device {
         }
         operation.commit = Some((bytes, is_reported));
         // Reading the CPU time is a system call.
-        operation.cpu_time =
-            (is_sampled && bytes <= SMALL_COMMIT_BYTES).then(|| self.0.reactor.cpu_time());
+        let needs_cpu_time =
+            is_sampled && bytes <= SMALL_COMMIT_BYTES || is_reported && self.0.has_background.get();
+        operation.cpu_time = needs_cpu_time.then(|| self.0.reactor.cpu_time());
         operation
     }
 
-    /// Returns whether a small commit takes the device less than [`Device::FAST_COMMIT`].
+    /// Returns whether a small commit takes the device less than 60 µs.
     pub fn is_fast(&self) -> bool {
         self.0.scheduler.is_fast()
     }
@@ -295,24 +302,33 @@ impl Device {
         state.report(now, report);
         self.0.prefers_writing_once.set(state.headroom.prefers_writing_once());
         self.0.written_max.set(state.estimate.bandwidth() as u64);
-        self.0.queued_after.set(state.estimate.queued_after());
+        self.0.queue_limit.set(state.estimate.queue_limit());
+        self.0.has_background.set(state.budget.has_background(now));
     }
 
-    /// Reports that the syncs of `count` files ran from `began` until now.
-    pub fn synced_files(&self, count: u64, began: Instant) {
-        self.0.sync_time.set((self.0.reactor.now() - began).div_f64(count.max(1) as f64));
+    /// Notes the beginning of a group of syncs, for [`Device::synced`].
+    pub fn begin_syncs(&self) -> Syncs {
+        let cpu_time = self.0.has_background.get().then(|| self.0.reactor.cpu_time());
+        Syncs { began: self.0.reactor.now(), cpu_time }
     }
 
-    /// Reports that clients have waited for `bytes` to be written and synced in their files, from
-    /// `began` until now. Background work yields to such syncs as it does to commits.
-    pub fn synced_bytes(&self, bytes: u64, began: Instant) {
+    /// Reports that clients have waited for `bytes` to be written and synced in so many `files`.
+    /// Background work yields to such syncs as it does to commits.
+    pub fn synced(&self, syncs: Syncs, files: usize, bytes: u64) {
+        let now = self.0.reactor.now();
+        self.0.sync_time.set((now - syncs.began).div_f64(files.max(1) as f64));
         let number = self.0.syncs.replace(self.0.syncs.get().wrapping_add(1));
         let is_sampled = number.is_multiple_of(SAMPLED_ONE_IN) || !self.is_fast();
         // The time of a small sync is that of the file system's own commit.
         if is_sampled && bytes > SMALL_COMMIT_BYTES as u64 {
-            let now = self.0.reactor.now();
-            self.0.scheduler.lock().sync_ended(now, bytes, now - began);
+            let took = self.took(now - syncs.began, syncs.cpu_time);
+            self.0.scheduler.lock().sync_ended(now, bytes, took);
         }
+    }
+
+    /// `cpu_time` is the shard's at the beginning.
+    fn took(&self, elapsed: Duration, cpu_time: Option<Duration>) -> Took {
+        Took { elapsed, computed: cpu_time.map(|at| self.0.reactor.cpu_time().saturating_sub(at)) }
     }
 
     /// Reports that appends have waited for a commit to begin, from `began` until now.
@@ -425,7 +441,8 @@ impl Drop for Operation<'_> {
         let Progress { in_flight, completed } = cell.get().0;
         cell.set((Progress { in_flight: in_flight - 1, completed: completed + 1 }, now));
         let took = now - self.began;
-        let has_queued = self.lane == Lane::Flush && took >= handle.queued_after.get();
+        let limit = handle.queue_limit.get().of(self.commit.map_or(0, |(bytes, _)| bytes));
+        let has_queued = self.lane == Lane::Flush && took >= limit;
         if has_queued {
             self.device.report(|report| report.has_queued = true);
         }
@@ -440,8 +457,7 @@ impl Drop for Operation<'_> {
             }
         });
         if is_reported {
-            let computed = self.cpu_time.map(|at| handle.reactor.cpu_time().saturating_sub(at));
-            handle.scheduler.commit_ended(now, bytes, took, computed);
+            handle.scheduler.commit_ended(now, bytes, self.device.took(took, self.cpu_time));
         }
     }
 }

@@ -21,7 +21,8 @@ use crate::linux::{BlockCounters, BlockDevice};
 use crate::sync::OneshotSender;
 use budget::Budget;
 use deletions::Deletions;
-pub(crate) use estimate::{EVIDENCE_MAX, Estimate, FAST_SERVICE};
+use estimate::QUEUED_MIN;
+pub(crate) use estimate::{EVIDENCE_MAX, Estimate, QueueLimit};
 use headroom::Headroom;
 pub(crate) use headroom::Report;
 use pacing::Pacing;
@@ -45,6 +46,22 @@ impl BackgroundWork {
 
     pub(crate) fn name(self) -> &'static str {
         ["checkpoint", "deletion", "zero_fill"][self as usize]
+    }
+}
+
+/// How long a shard has waited for a commit or a sync.
+#[derive(Clone, Copy)]
+pub(crate) struct Took {
+    pub(crate) elapsed: Duration,
+    /// The shard's CPU time meanwhile, if that was measured.
+    pub(crate) computed: Option<Duration>,
+}
+
+impl Took {
+    /// A busy shard notices a completion only after its turn. It also computes while the device
+    /// really is slow, so no more than a few turns are left out.
+    fn by_device(self) -> Duration {
+        self.elapsed.saturating_sub(self.computed.unwrap_or_default().min(QUEUED_MIN))
     }
 }
 
@@ -97,8 +114,8 @@ impl State {
         self.budget.admit_deletion(&self.estimate, now, bytes)
     }
 
-    pub(crate) fn sync_ended(&mut self, now: Instant, bytes: u64, took: Duration) {
-        self.budget.commit_ended(&self.estimate, now, bytes, took);
+    pub(crate) fn sync_ended(&mut self, now: Instant, bytes: u64, took: Took) {
+        self.budget.commit_ended(&self.estimate, now, bytes, took.by_device());
     }
 
     pub(crate) fn background_rate(&self) -> u64 {
@@ -159,26 +176,17 @@ impl Scheduler {
         self.is_fast.load(Ordering::Relaxed)
     }
 
-    /// `computed` is the shard's CPU time during the commit, if that was measured.
-    pub(crate) fn commit_ended(
-        &self,
-        now: Instant,
-        bytes: usize,
-        took: Duration,
-        computed: Option<Duration>,
-    ) {
+    pub(crate) fn commit_ended(&self, now: Instant, bytes: usize, took: Took) {
         let State { estimate, pacing, budget, .. } = &mut *self.lock();
-        if let Some(computed) = computed {
-            estimate.weigh(took, computed);
-        }
         if bytes <= SMALL_COMMIT_BYTES {
-            estimate.small_commit_ended(took);
+            took.computed.into_iter().for_each(|computed| estimate.weigh(took.elapsed, computed));
+            estimate.small_commit_ended(took.elapsed);
         } else {
-            estimate.large_commit_ended(took);
+            estimate.large_commit_ended(took.elapsed);
         }
         estimate.appended(now, 0);
         pacing.commit_ended();
-        budget.commit_ended(estimate, now, bytes as u64, took);
+        budget.commit_ended(estimate, now, bytes as u64, took.by_device());
         if self.is_fast() != estimate.is_fast() {
             self.is_fast.store(estimate.is_fast(), Ordering::Relaxed);
         }
@@ -204,13 +212,44 @@ mod tests {
             (&[(LARGE, 500), (4096, 1000), (4096, 1000), (4096, 1000)], 7_000),
         ];
         for (commits, queued_after_us) in cases {
-            let scheduler = Scheduler::default();
-            for &(bytes, took_us) in commits {
-                scheduler.lock().pacing.commit_began(Instant::default());
-                scheduler.commit_ended(Instant::default(), bytes, us(took_us), None);
+            assert_eq!(queue_limit(commits).of(0), us(queued_after_us), "{commits:?}");
+        }
+    }
+
+    fn queue_limit(commits: &[(usize, u64)]) -> QueueLimit {
+        let scheduler = Scheduler::default();
+        for &(bytes, took_us) in commits {
+            let took = Took { elapsed: Duration::from_micros(took_us), computed: None };
+            scheduler.lock().pacing.commit_began(Instant::default());
+            scheduler.commit_ended(Instant::default(), bytes, took);
+        }
+        scheduler.lock().estimate.queue_limit()
+    }
+
+    #[test]
+    fn a_queue_is_seen_after_the_first_commits_have_met_a_busy_drive() {
+        const FULL: usize = 2 << 20;
+        let (busy, full_group) = ([(4096, 40_000); 10], Duration::from_millis(10));
+        assert!(queue_limit(&busy).of(FULL) < full_group);
+        // One commit after the drive has calmed down is enough for groups of any size.
+        assert!(queue_limit(&[&busy[..], &[(FULL / 16, 400)]].concat()).of(0) < full_group);
+        let always_slow = queue_limit(&[(4096, 8000); 100]);
+        assert!(always_slow.of(FULL) > full_group, "this drive's commits take that long");
+    }
+
+    #[test]
+    fn the_turns_of_a_busy_shard_do_not_lower_the_budget_but_a_slow_drive_does() {
+        for (elapsed_us, is_lowered) in [(1500, false), (20_000, true)] {
+            let (scheduler, mut now) = (Scheduler::default(), Instant::default());
+            let at_start = scheduler.lock().background_rate();
+            for number in 0..1000 {
+                let elapsed = Duration::from_micros(if number % 3 == 0 { 25 } else { elapsed_us });
+                now = now + elapsed;
+                scheduler.lock().admit_read(now, 1);
+                scheduler.lock().pacing.commit_began(now);
+                scheduler.commit_ended(now, 4096, Took { elapsed, computed: Some(elapsed) });
             }
-            let queued_after = scheduler.lock().estimate.queued_after();
-            assert_eq!(queued_after, us(queued_after_us), "{commits:?}");
+            assert_eq!(scheduler.lock().background_rate() < at_start, is_lowered);
         }
     }
 }

@@ -318,11 +318,11 @@ settings! {
         "A partition with this many bytes waiting for the disk bypasses the journal and writes \
          them only to its segment. -1 sends everything through the journal.";
     fixed journal_bypass_auto: bool = true, "ringlane.journal.bypass.auto", any,
-        "Smaller appends also bypass the journal on a fast drive, or while a drive lacks the \
-         bandwidth for it. Defaults to false if ringlane.journal.bypass.bytes is set.";
+        "Smaller appends also bypass the journal while a drive lacks the bandwidth for it. \
+         Defaults to false if ringlane.journal.bypass.bytes is set.";
     fixed journal_bypass_drive: DriveSpeed = DriveSpeed::Auto, "ringlane.journal.bypass.drive", any,
-        "The drive's speed: fast, slow, or auto to measure each log directory at startup. On a \
-         fast drive, 12 KiB of pending writes bypass the journal.";
+        "With fast, 12 KiB of pending writes bypass the journal, which saves a drive's endurance \
+         and costs CPU. With auto or slow, they do not.";
     fixed segment_writer: SegmentWriter = SegmentWriter::Adaptive, "ringlane.segment.writer", any,
         "How busy partitions write their segments: direct (O_DIRECT), cached (page cache), \
          or adaptive, which is direct except for partitions whose readers lag.";
@@ -507,7 +507,7 @@ settings! {
          also without zero copy. A read that fails then closes the connection.";
     fixed fetch_page_cache_bytes: i64 = 4096 * MIB as i64, "ringlane.fetch.page.cache.bytes", within(16 * MIB as i64, i64::MAX),
         "How much of what readers have read from the disk stays in the page cache for other \
-         readers. Defaults to a quarter of ringlane.memory.bytes if that is less.";
+         readers. Defaults to a quarter of ringlane.memory.bytes.";
     fixed max_incremental_fetch_session_cache_slots: i32 = 1000, "max.incremental.fetch.session.cache.slots", within(0, i32::MAX),
         "Maximum number of incremental fetch sessions on each shard (KIP-227).";
     fixed fetch_session_partitions_max: i32 = 100_000, "ringlane.fetch.session.max.partitions", within(1, i32::MAX),

@@ -58,4 +58,4 @@ pub use tiering::store_config;
 pub use topic::HIDDEN_TOPIC_KEYS;
 pub use topic::{TopicConfig, broker_synonym};
 pub use value::{Endpoint, Type};
-pub use write_once::{DriveSpeed, write_once_config};
+pub use write_once::write_once_config;

@@ -32,11 +32,13 @@ const WRITERS: [(&str, SegmentWriter); 3] = [
 
 named_values!(SegmentWriter, WRITERS, "must be adaptive, direct or cached");
 
-/// The value of `ringlane.journal.bypass.drive`: whether a drive syncs a segment so fast that busy
-/// partitions need no journal.
+/// Below this, the remainder and the file system's own log write as much as the journal.
+const FAST_PENDING_BYTES: u64 = 12 << 10;
+
+/// The value of `ringlane.journal.bypass.drive`: whether to spend CPU time on writing fewer bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DriveSpeed {
-    /// It is measured at startup.
+    /// Like `Slow`: on every drive, a sync of a full batch costs far more than the journal.
     Auto,
     /// Busy partitions write each byte once.
     Fast,
@@ -57,6 +59,9 @@ pub fn write_once_config(broker: &BrokerConfig) -> WriteOnceConfig {
         direct_memory_bytes: broker.segment_direct_bytes.unsigned_abs(),
         ..WriteOnceConfig::default()
     };
+    if broker.journal_bypass_drive == DriveSpeed::Fast && broker.journal_bypass_bytes >= 0 {
+        config.pending_bytes_min = config.pending_bytes_min.min(FAST_PENDING_BYTES);
+    }
     let share = usize::try_from(config.direct_memory_bytes / 8).unwrap_or(usize::MAX);
     config.direct_write_bytes = config.direct_write_bytes.min(share);
     // With little memory, the queues are written in small pieces whatever a partition's rate.
@@ -64,4 +69,17 @@ pub fn write_once_config(broker: &BrokerConfig) -> WriteOnceConfig {
         config.busy_bytes_per_second.min(config.direct_memory_bytes / 256);
     config.follows_device = broker.journal_bypass_auto && broker.journal_bypass_bytes >= 0;
     config
+}
+
+#[test]
+fn full_batches_leave_the_journal_only_on_request() {
+    let bytes_min = |journal_bypass_drive, journal_bypass_bytes| {
+        let defaults = BrokerConfig::defaults();
+        let broker = BrokerConfig { journal_bypass_drive, journal_bypass_bytes, ..defaults };
+        write_once_config(&broker).pending_bytes_min
+    };
+    assert_eq!(bytes_min(DriveSpeed::Auto, 1 << 18), 1 << 18);
+    assert_eq!(bytes_min(DriveSpeed::Fast, 1 << 18), FAST_PENDING_BYTES);
+    assert_eq!(bytes_min(DriveSpeed::Fast, 4096), 4096);
+    assert_eq!(bytes_min(DriveSpeed::Fast, -1), u64::MAX);
 }

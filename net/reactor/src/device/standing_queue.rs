@@ -60,7 +60,7 @@ mod tests {
             let (began, took) = (now, Duration::from_millis(*ms));
             now = began + took;
             drive.small_commit_ended(took);
-            let stands = took >= drive.queued_after() && queue.commit_queued(began, now);
+            let stands = took >= drive.queue_limit().of(0) && queue.commit_queued(began, now);
             (stands, (now - Instant::default()).as_millis())
         });
         commits.take_while(|(_, ms)| *ms < 100_000).find(|(stands, _)| *stands).map(|(_, ms)| ms)

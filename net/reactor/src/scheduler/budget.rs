@@ -35,6 +35,8 @@ pub(crate) struct Budget {
     active_until: Instant,
     /// Until then, an interval without a commit may be one in which a commit was held up.
     commits_until: Instant,
+    /// Until then, background I/O counts as running.
+    background_until: Instant,
     /// When the I/O that was admitted so far is paid for.
     paid_at: Instant,
     next_deletion: Instant,
@@ -58,6 +60,7 @@ impl Default for Budget {
             rate: RATE_AT_START,
             active_until: Instant::default(),
             commits_until: Instant::default(),
+            background_until: Instant::default(),
             paid_at: Instant::default(),
             next_deletion: Instant::default(),
             deletion_step: Duration::ZERO,
@@ -74,6 +77,11 @@ impl Budget {
     /// In bytes a second.
     pub(crate) fn rate(&self, drive: &Estimate) -> u64 {
         self.rate.max(2 * drive.append_rate())
+    }
+
+    /// Returns whether the durations of commits decide anything now.
+    pub(crate) fn has_background(&self, now: Instant) -> bool {
+        now < self.background_until
     }
 
     /// Judges a group of the journal, or a sync of segments, that `took` so long for `bytes`.
@@ -100,7 +108,7 @@ impl Budget {
         if now >= self.active_until {
             return now;
         }
-        self.interval.has_background = true;
+        (self.interval.has_background, self.background_until) = (true, now + IDLE);
         let start = self.paid_at.clamp(now, now + WAIT_MAX);
         self.paid_at = start + time_for(bytes, self.rate(drive));
         start
@@ -117,7 +125,7 @@ impl Budget {
         if now >= self.active_until {
             return now;
         }
-        self.interval.has_background = true;
+        (self.interval.has_background, self.background_until) = (true, now + IDLE);
         let keeping_up = time_for(bytes, 2 * drive.append_rate());
         let gap = (self.deletion_step * (DELETION_PAUSES + 1)).min(keeping_up).min(WAIT_MAX);
         let start = self.next_deletion.max(now);

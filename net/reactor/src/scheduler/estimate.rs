@@ -12,9 +12,15 @@ pub(crate) const FAST_SERVICE: Duration = Duration::from_micros(60);
 const IDLE_SERVICE_MAX: Duration = Duration::from_millis(5);
 /// A queue takes this much longer than a delay. A busy shard alone can be a millisecond or two
 /// late for a completion.
-const QUEUED_MIN: Duration = Duration::from_millis(3);
+pub(crate) const QUEUED_MIN: Duration = Duration::from_millis(3);
 /// The time of a commit begins as the shortest of so many, since one may have met a pause.
 const FIRST_SAMPLES: u32 = 3;
+/// Until there are so many, all of them may have met a drive that was busy with other work.
+const SETTLED_SAMPLES: u32 = 64;
+/// The usual time of a commit is at most so many times that of any commit.
+const SERVICE_FACTOR_MAX: u32 = 4;
+/// A group of the journal has this size only if appends have piled up behind the last one.
+const PILED_UP_BYTES: usize = 1 << 20;
 /// So many commits in a row change the verdict on a device's speed.
 pub(crate) const EVIDENCE_MAX: u32 = 16;
 /// How often the rate of appends is updated.
@@ -24,7 +30,7 @@ const APPEND_INTERVAL: Duration = Duration::from_millis(50);
 #[derive(Default)]
 pub(crate) struct Estimate {
     service: Duration,
-    /// How many small commits `service` rests on, up to [`FIRST_SAMPLES`].
+    /// How many small commits `service` rests on, up to [`SETTLED_SAMPLES`].
     samples: u32,
     /// The shortest of the commits that were too large for `service`.
     shortest_large: Option<Duration>,
@@ -39,6 +45,23 @@ pub(crate) struct Estimate {
     had_standing_queue: bool,
 }
 
+/// Says from which duration on a write or a sync has waited in a queue.
+#[derive(Clone, Copy)]
+pub(crate) struct QueueLimit {
+    usual: Duration,
+    is_settled: bool,
+}
+
+impl QueueLimit {
+    /// `commit_bytes` is 0 for anything but a commit.
+    pub(crate) fn of(self, commit_bytes: usize) -> Duration {
+        match commit_bytes >= PILED_UP_BYTES && !self.is_settled {
+            true => QUEUED_MIN + delayed_after(Duration::ZERO),
+            false => self.usual,
+        }
+    }
+}
+
 impl Estimate {
     /// Returns the time of a small commit on the undisturbed device. Zero before the first one.
     pub(crate) fn service(&self) -> Duration {
@@ -50,13 +73,17 @@ impl Estimate {
         self.service = match self.service {
             Duration::ZERO => took.min(IDLE_SERVICE_MAX),
             service if self.samples < FIRST_SAMPLES => service.min(took),
-            service if took < service => service - service / 16,
+            service if took < service => lowered(service, took),
             service => service + service / 64,
         };
-        self.samples = (self.samples + 1).min(FIRST_SAMPLES);
+        self.samples = (self.samples + 1).min(SETTLED_SAMPLES);
     }
 
+    /// A small commit would have taken no longer, and a high load may never have another one.
     pub(crate) fn large_commit_ended(&mut self, took: Duration) {
+        if took < self.service {
+            self.service = lowered(self.service, took);
+        }
         self.shortest_large = Some(self.shortest_large.unwrap_or(took).min(took));
     }
 
@@ -65,8 +92,11 @@ impl Estimate {
         delayed_after(self.service)
     }
 
-    /// Returns from which duration on a write or a sync has waited in a queue.
-    pub(crate) fn queued_after(&self) -> Duration {
+    pub(crate) fn queue_limit(&self) -> QueueLimit {
+        QueueLimit { usual: self.queued_after(), is_settled: self.samples == SETTLED_SAMPLES }
+    }
+
+    fn queued_after(&self) -> Duration {
         let service = if self.service.is_zero() { IDLE_SERVICE_MAX } else { self.service };
         // A broker that starts under a high load may never have a small commit. One would have
         // taken no longer than the shortest large one.
@@ -138,6 +168,10 @@ impl Estimate {
     pub(crate) fn queue_stood(&mut self) {
         self.had_standing_queue = true;
     }
+}
+
+fn lowered(service: Duration, took: Duration) -> Duration {
+    (service - service / 16).min(SERVICE_FACTOR_MAX * took.max(FAST_SERVICE))
 }
 
 fn delayed_after(service: Duration) -> Duration {

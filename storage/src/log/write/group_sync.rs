@@ -48,7 +48,7 @@ impl GroupSync {
             let group = self.0.filling.take();
             let Some(first) = group.first() else { return self.0.is_running.set(false) };
             let device = first.0.manager().0.device.clone();
-            let (began, mut record) = (self.0.reactor.now(), FlightRecord::begin(&device));
+            let (syncs, mut record) = (device.begin_syncs(), FlightRecord::begin(&device));
             let written = record.wait_for_io(self.for_each(group, write_for_sync)).await;
             let written: Vec<_> = written.into_iter().flatten().collect();
             if !written.is_empty() {
@@ -56,8 +56,7 @@ impl GroupSync {
                     (written.len(), written.iter().filter_map(|it| it.bytes).sum());
                 record.wait_for_io(self.sync_group(written)).await;
                 record.finish("segments", bytes);
-                device.synced_files(count as u64, began);
-                device.synced_bytes(bytes, began);
+                device.synced(syncs, count, bytes);
             }
         }
     }

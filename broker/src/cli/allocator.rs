@@ -3,17 +3,29 @@
 use std::ffi::c_long;
 use std::time::Duration;
 
-use mimalloc::MiMalloc;
 use mimalloc::sys::mi_option_purge_delay;
-use ringlane_reactor::{Queue, Reactor};
+use ringlane_reactor::{Allocator, Heaps, Queue, Reactor};
 
 #[global_allocator]
-static ALLOCATOR: MiMalloc = MiMalloc;
+static ALLOCATOR: Allocator = Allocator;
 
 const RELEASE_INTERVAL: Duration = Duration::from_secs(3);
 
 /// One pass visits a quarter of mimalloc's arenas. A pass without work returns at once.
 const PASSES: u32 = 8;
+
+/// Reserves the heaps for shards on these NUMA `nodes`, in a process of up to `limit` bytes.
+pub(super) fn reserve_heaps(nodes: &[Option<usize>], limit: Option<u64>) -> Heaps {
+    let nodes = nodes.iter().flatten().copied().collect();
+    let reserved = limit.map(|limit| Heaps::reserve(&nodes, limit)).transpose();
+    reserved.map(Option::unwrap_or_default).unwrap_or_else(|error| {
+        tracing::warn!(
+            "cannot reserve addresses for the heap, which may so get huge pages, and memory of \
+             other NUMA nodes: {error}; remove the limit of virtual memory (ulimit -v)"
+        );
+        Heaps::default()
+    })
+}
 
 /// Returns all free memory to the kernel now.
 pub(super) fn release() {

@@ -147,12 +147,17 @@ impl Start {
             }
         };
         let (directory_nodes, memory_limit) = (directory_nodes(&config), memory_budget(&config));
+        let nodes = placement.nodes();
+        let heaps = super::allocator::reserve_heaps(&nodes, memory_limit);
         let broker = Broker::new(config, listeners, shards, descriptors, on_ready)
             .with_log_filter(log_filter)
-            .with_numa_nodes(&placement.nodes(), &directory_nodes)
+            .with_numa_nodes(&nodes, &directory_nodes)
             .with_commit(super::version::COMMIT);
         let worker_cpus = placement.plan.worker_cpus.clone();
         let outcome = run_shards_with_workers(&shard_config, &worker_cpus, move |reactor| {
+            if let Some(Some(node)) = nodes.get(usize::from(reactor.shard().0)) {
+                heaps.enter(*node);
+            }
             placement.follow_cpuset(&reactor);
             super::allocator::release_periodically(&reactor, memory_limit);
             supervisors::report_shutdown(&reactor);

@@ -15,7 +15,9 @@ use std::sync::Arc;
 use crate::buffer::DirectBuffer;
 use crate::combine::LocalFuture;
 use crate::host::Space;
-use crate::linux::{OpenFile, has_other_descriptors, has_pages, needs_file_syncs, shrink};
+use crate::linux::{
+    OpenFile, has_other_descriptors, has_pages, is_counted, needs_file_syncs, shrink,
+};
 use crate::metadata::{DirEntry, FileId, Metadata, OpenOptions, Unread};
 use crate::part::FileRange;
 use crate::side::Side;
@@ -436,12 +438,26 @@ impl File {
 
     /// Returns whether the page cache has, or is reading, the page at `offset`. Reads nothing.
     pub fn has_page(&self, offset: u64) -> bool {
+        self.has_pages(offset, 1)
+    }
+
+    /// Like [`File::has_page`], for `len` bytes. Before Linux 6.5, both take a lock that all shards
+    /// share.
+    pub fn has_pages(&self, offset: u64, len: usize) -> bool {
         let fd = match &self.0 {
             FileSide::Uring(file) => &file.fd,
             FileSide::Epoll(file) => &file.fd,
             FileSide::Sim(file) => return file.has_page(offset),
         };
-        has_pages(fd, offset, 1).unwrap_or(false)
+        has_pages(fd, offset, len as u64).unwrap_or(false)
+    }
+
+    /// Like [`File::has_pages`], but `None` where that would take the lock.
+    pub fn try_has_pages(&self, offset: u64, len: usize) -> Option<bool> {
+        match self.descriptor() {
+            Some(file) => is_counted(&file.fd, offset, len as u64).unwrap_or(Some(false)),
+            None => Some(self.has_pages(offset, len)),
+        }
     }
 
     /// Makes the file's bytes and length durable.

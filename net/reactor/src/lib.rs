@@ -11,6 +11,7 @@
 mod account;
 mod address_book;
 mod aligned;
+mod allocator;
 mod backoff;
 mod buffer;
 mod cgroup;
@@ -71,6 +72,7 @@ mod workers;
 
 pub use account::Account;
 pub use address_book::AddressBook;
+pub use allocator::{Allocator, Heaps};
 pub use backoff::Backoff;
 pub use buffer::DirectBuffer;
 pub(crate) use cgroup::container_limits;
@@ -83,7 +85,7 @@ pub use combine::{Either, LocalFuture, first_of, join_all, join_bounded, race};
 pub use config::{Driver, ShardConfig, allowed_cpus};
 pub use device::{
     Device, DeviceEstimate, DeviceStats, FlightRecord, Lane, Operation, PendingDeletion, Progress,
-    ReadBudget, SlowCause, SlowCommits,
+    ReadBudget, SlowCause, SlowCommits, Syncs,
 };
 pub use direct::DirectFile;
 pub use durations::{BUCKETS_US, Durations};

@@ -6,7 +6,7 @@
 use std::ops::Range;
 
 /// Narrows a process-wide ban on huge pages to the mapping that holds the heap. On any failure the
-/// ban stays, which costs only speed.
+/// ban stays, which costs only speed. `allocator.rs` marks the mappings that the heap grows into.
 pub(crate) fn allow_huge_pages_outside_heap() {
     const ZERO: libc::c_ulong = 0;
     // SAFETY: this option of prctl(2) takes numbers and reads a flag.
@@ -16,13 +16,17 @@ pub(crate) fn allow_huge_pages_outside_heap() {
     let Ok(maps) = std::fs::read_to_string("/proc/self/maps") else { return };
     // The text itself is on the heap.
     let Some(heap) = mapping_of(&maps, maps.as_ptr().addr()) else { return };
-    let start = std::ptr::without_provenance_mut(heap.start);
-    // SAFETY: both calls change only the size of future pages, not the contents of any memory.
-    unsafe {
-        if libc::madvise(start, heap.len(), libc::MADV_NOHUGEPAGE) == 0 {
-            libc::prctl(libc::PR_SET_THP_DISABLE, ZERO, ZERO, ZERO, ZERO);
-        }
+    if forbid_huge_pages(heap) {
+        // SAFETY: this changes only the size of future pages, not the contents of any memory.
+        unsafe { libc::prctl(libc::PR_SET_THP_DISABLE, ZERO, ZERO, ZERO, ZERO) };
     }
+}
+
+/// Returns whether the kernel has taken the advice.
+pub(crate) fn forbid_huge_pages(addresses: Range<usize>) -> bool {
+    let start = std::ptr::without_provenance_mut(addresses.start);
+    // SAFETY: this changes only the size of future pages, not the contents of any memory.
+    unsafe { libc::madvise(start, addresses.len(), libc::MADV_NOHUGEPAGE) == 0 }
 }
 
 /// Returns the mapping that contains `address`, from the text of proc_pid_maps(5).

@@ -33,14 +33,14 @@ pub(crate) use file::{
 pub(crate) use file_system_type::{has_nominal_lengths, needs_file_syncs};
 pub(crate) use file_systems::{FileSystems, directory};
 pub(crate) use give_way::give_way;
-pub(crate) use huge_pages::allow_huge_pages_outside_heap;
+pub(crate) use huge_pages::{allow_huge_pages_outside_heap, forbid_huge_pages};
 pub use keyboard::Keyboard;
 pub(crate) use modes::{DIRECTORY_MODE, FILE_MODE, close_to_others};
 pub(crate) use process::{
     ThreadUsage, keep_freed_memory, monotonic, process_cpu_time, seed, thread_cpu_time, thread_id,
     thread_usage, wall_clock_ms,
 };
-pub(crate) use residency::{has_pages, is_resident};
+pub(crate) use residency::{has_pages, is_counted, is_resident};
 pub use signal::termination_requested;
 pub(crate) use signal::watch_termination;
 pub(crate) use socket::ReservedSocket;

@@ -1,9 +1,11 @@
-//! What the page cache has of a file (cachestat(2), since Linux 6.5, or a mapping and mincore(2)): sendfile(2) on a
-//! file waits for the device where its pages are not there, whatever flags it has.
+//! What the page cache has of a file: sendfile(2) waits for the device where its pages are not
+//! there, whatever flags it has. cachestat(2) tells since Linux 6.5. Before, reads of single bytes
+//! tell roughly, and mincore(2) exactly. That needs a mapping, and so the one lock of the process.
 
 use std::io::{self, IoSliceMut};
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::ptr::null_mut;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use rustix::io::{ReadWriteFlags, preadv2};
 
@@ -12,8 +14,9 @@ use super::file::{check, is_any, position, uninterrupted};
 /// The number of the system call, on every architecture.
 const CACHESTAT: libc::c_long = 451;
 
-/// The pages of a read-ahead complete in about this order, so one of so many bytes is asked for.
-const PROBED_BYTES: u64 = 256 << 10;
+/// Without cachestat(2), one of so many bytes is read. Linux evicts pages in the order of their
+/// use, so a gap in between is rare, and sendfile(2) then waits for one short read.
+const PROBED_BYTES: u64 = 128 << 10;
 
 /// `struct cachestat_range`.
 #[repr(C)]
@@ -33,21 +36,42 @@ struct Counts {
     recently_evicted: u64,
 }
 
-/// Whether the page cache has every byte of the range, which is not empty; never where the file system cannot tell.
+/// Whether the page cache has every byte of the range, which is not empty. Never where the file
+/// system cannot tell, or while a write holds the lock that sendfile(2) would wait for.
 pub(crate) fn is_resident(file: &OwnedFd, offset: u64, len: u64) -> io::Result<bool> {
-    Ok(has_pages(file, offset, len)? && is_up_to_date(file, offset, len)?)
+    let last = offset + len - 1;
+    match is_counted(file, offset, len)? {
+        Some(false) => Ok(false),
+        // Pages count while they are being read, and complete in about their order.
+        Some(true) => can_read(file, [last]),
+        None => can_read(file, (offset..last).step_by(PROBED_BYTES as usize).chain([last])),
+    }
 }
 
 /// Like [`is_resident`], but pages count while they are being read. This starts no read-ahead.
 pub(crate) fn has_pages(file: &OwnedFd, offset: u64, len: u64) -> io::Result<bool> {
-    let is_cached = match count(file, offset, len) {
-        // An older kernel, or a container's seccomp profile that is older than the call.
-        Err(error) if is_any(&error, &[libc::ENOSYS, libc::EPERM]) => map(file, offset, len),
-        cached => cached.map(|cached| cached >= pages(offset, len)),
-    };
-    match is_cached {
+    match is_counted(file, offset, len)?.map_or_else(|| map(file, offset, len), Ok) {
         Err(error) if is_any(&error, &[libc::EOPNOTSUPP, libc::ENODEV]) => Ok(false),
-        is_cached => is_cached,
+        has_pages => has_pages,
+    }
+}
+
+/// Like [`has_pages`], and `None` without cachestat(2).
+pub(crate) fn is_counted(file: &OwnedFd, offset: u64, len: u64) -> io::Result<Option<bool>> {
+    static IS_UNKNOWN: AtomicBool = AtomicBool::new(false);
+    if IS_UNKNOWN.load(Ordering::Relaxed) {
+        return Ok(None);
+    }
+    match count(file, offset, len) {
+        Ok(cached) => Ok(Some(cached >= pages(offset, len))),
+        Err(error) if is_any(&error, &[libc::EOPNOTSUPP]) => Ok(Some(false)),
+        // An older kernel, or a container's seccomp profile that is older than the call. Linux
+        // itself refuses it for a file of another user.
+        Err(error) if is_any(&error, &[libc::ENOSYS, libc::EPERM]) => {
+            IS_UNKNOWN.store(is_any(&error, &[libc::ENOSYS]), Ordering::Relaxed);
+            Ok(None)
+        }
+        Err(error) => Err(error),
     }
 }
 
@@ -81,10 +105,9 @@ fn map(file: &OwnedFd, offset: u64, len: u64) -> io::Result<bool> {
     Ok(found[..len.div_ceil(page_bytes() as usize)].iter().all(|page| page & 1 == 1))
 }
 
-/// Whether pages that are there have been read: while read-ahead fills them they count, and
-/// sendfile(2) would wait. Asks for the last byte of each [`PROBED_BYTES`].
-fn is_up_to_date(file: &OwnedFd, offset: u64, len: u64) -> io::Result<bool> {
-    for at in (1..=len.div_ceil(PROBED_BYTES)).map(|n| offset + len.min(n * PROBED_BYTES) - 1) {
+/// Whether the bytes at these `offsets` can be read without waiting.
+fn can_read(file: &OwnedFd, offsets: impl IntoIterator<Item = u64>) -> io::Result<bool> {
+    for at in offsets {
         let (at, mut byte) = (position(at)?, [0]);
         let mut part = [IoSliceMut::new(&mut byte)];
         match uninterrupted(|| preadv2(file, &mut part, at, ReadWriteFlags::NOWAIT)) {

@@ -8,6 +8,9 @@ use flate2::write::GzEncoder;
 
 use crate::error::BatchError;
 
+/// The room that the decoder wants beyond the last byte.
+const SLACK_BYTES: usize = 512;
+
 /// Compresses with `level` 1 (fast) to 9 (small).
 pub(super) fn compress(input: &[u8], level: Option<i32>, output: &mut Vec<u8>) {
     let level =
@@ -27,5 +30,9 @@ pub(super) fn decompress(
     output: &mut Vec<u8>,
     limit_bytes: usize,
 ) -> Result<(), BatchError> {
+    // Small steps of the output would keep the decoder out of its fast loop.
+    output.reserve(
+        estimate(input).min(limit_bytes).min(super::KEPT_BYTES - SLACK_BYTES) + SLACK_BYTES,
+    );
     super::read_bounded(MultiGzDecoder::new(input), output, limit_bytes, "damaged gzip stream")
 }

@@ -3,11 +3,8 @@
 //! consumers cannot read. Format: lz4 `doc/lz4_Frame_format.md`. Reader: Kafka's
 //! `Lz4BlockInputStream`.
 
-use std::io::Write;
-
-use lz4::liblz4::BlockChecksum;
-use lz4::{ContentChecksum, EncoderBuilder};
-use lz4_flex::frame::{BlockMode, BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
+use lz4::block::{CompressionMode, compress_bound, compress_to_buffer};
+use lz4_flex::frame::FrameDecoder;
 
 use crate::error::BatchError;
 
@@ -22,7 +19,8 @@ const STORED: u32 = 0x8000_0000;
 
 /// The header that Java and librdkafka write: independent blocks of 64 KiB, without checksums or a
 /// content size. The last byte is the header's own checksum.
-const PLAIN_HEADER: [u8; 7] = [0x04, 0x22, 0x4d, 0x18, 0x60, 0x40, 0x82];
+pub(super) const PLAIN_HEADER: [u8; 7] = [0x04, 0x22, 0x4d, 0x18, 0x60, 0x40, 0x82];
+pub(super) const END_MARK: [u8; 4] = [0; 4];
 const PLAIN_BLOCK_BYTES: usize = 64 << 10;
 /// One byte of a block yields at most this many.
 const EXPANSION_MAX: usize = 255;
@@ -38,38 +36,31 @@ const LEVEL_FAST: i32 = 9;
 /// Compresses with `level` 1 to 17. These are Kafka's levels; those above 12 are the library's last
 /// one.
 pub(super) fn compress(input: &[u8], level: Option<i32>, output: &mut Vec<u8>) {
-    match level {
-        None | Some(LEVEL_FAST) => compress_fast(input, output),
-        Some(level) => compress_high(input, level, output),
+    output.extend_from_slice(&PLAIN_HEADER);
+    compress_blocks(input, level, output);
+    output.extend_from_slice(&END_MARK);
+}
+
+/// Appends further blocks to a frame with [`PLAIN_HEADER`].
+pub(super) fn compress_blocks(input: &[u8], level: Option<i32>, output: &mut Vec<u8>) {
+    // The library's own levels below 3 are no slower than the fast compressor.
+    let high = level.filter(|level| *level != LEVEL_FAST).map(|level| level.clamp(3, 12));
+    for block in input.chunks(PLAIN_BLOCK_BYTES) {
+        let start = output.len() + size_of::<u32>();
+        output.resize(start + compress_bound(block.len()).expect("a block is small"), 0);
+        let mode = high.map(CompressionMode::HIGHCOMPRESSION);
+        let len = compress_to_buffer(block, mode, false, &mut output[start..]);
+        let len = len.expect("the output has room for any block");
+        let word = if len < block.len() {
+            output.truncate(start + len);
+            len as u32
+        } else {
+            output.truncate(start);
+            output.extend_from_slice(block);
+            block.len() as u32 | STORED
+        };
+        output[start - size_of::<u32>()..start].copy_from_slice(&word.to_le_bytes());
     }
-}
-
-fn compress_high(input: &[u8], level: i32, output: &mut Vec<u8>) {
-    // The frame's own levels below 3 mean the fast compressor, but the caller asks for the high
-    // one.
-    let level = level.clamp(3, 12) as u32;
-    let encoder = EncoderBuilder::new()
-        .level(level)
-        .block_mode(lz4::BlockMode::Independent)
-        .block_size(lz4::BlockSize::Max64KB)
-        .block_checksum(BlockChecksum::NoBlockChecksum)
-        .checksum(ContentChecksum::NoChecksum)
-        .build(&mut *output);
-    let mut encoder = encoder.expect("there is memory for the compressor");
-    encoder.write_all(input).expect("writing to memory does not fail");
-    let (_, finished) = encoder.finish();
-    finished.expect("writing to memory does not fail");
-}
-
-pub(super) fn fast_encoder<W: Write>(output: W) -> FrameEncoder<W> {
-    let info = FrameInfo::new().block_mode(BlockMode::Independent).block_size(BlockSize::Max64KB);
-    FrameEncoder::with_frame_info(info, output)
-}
-
-fn compress_fast(input: &[u8], output: &mut Vec<u8>) {
-    let mut encoder = fast_encoder(output);
-    encoder.write_all(input).expect("writing to memory does not fail");
-    encoder.finish().expect("writing to memory does not fail");
 }
 
 pub(super) fn decompress(
@@ -79,11 +70,7 @@ pub(super) fn decompress(
 ) -> Result<(), BatchError> {
     check_frame(input, |_, _| true)?;
     match input.strip_prefix(&PLAIN_HEADER) {
-        Some(blocks) => {
-            let decode =
-                |block: &[u8], into: &mut [u8]| lz4_flex::block::decompress_into(block, into).ok();
-            decompress_plain(blocks, output, limit_bytes, decode)
-        }
+        Some(blocks) => decompress_plain(blocks, output, limit_bytes, decode_stored),
         None => super::read_bounded(FrameDecoder::new(input), output, limit_bytes, DAMAGED),
     }
 }
@@ -113,6 +100,11 @@ fn liblz4(block: &[u8], into: &mut [u8]) -> Option<usize> {
     if is_suspect { decoded_len(block, PLAIN_BLOCK_BYTES) } else { Some(len) }
 }
 
+/// Earlier releases have accepted blocks that liblz4 refuses.
+pub(super) fn decode_stored(block: &[u8], into: &mut [u8]) -> Option<usize> {
+    liblz4(block, into).or_else(|| lz4_flex::block::decompress_into(block, into).ok())
+}
+
 /// Decompresses straight into `output`. `FrameDecoder` would copy both its input and its output.
 fn decompress_plain(
     mut blocks: &[u8],
@@ -120,37 +112,45 @@ fn decompress_plain(
     limit_bytes: usize,
     decode: impl Fn(&[u8], &mut [u8]) -> Option<usize>,
 ) -> Result<(), BatchError> {
-    let damaged = || BatchError::Compression(DAMAGED);
     while output.len() <= limit_bytes {
-        let (word, rest) = blocks.split_first_chunk().ok_or_else(damaged)?;
-        let word = u32::from_le_bytes(*word);
-        if word == 0 {
-            return Ok(());
-        }
-        let (len, start) = ((word & !STORED) as usize, output.len());
-        let block = rest.get(..len).filter(|_| len <= PLAIN_BLOCK_BYTES).ok_or_else(damaged)?;
-        blocks = &rest[len..];
-        if word & STORED == 0 {
-            let mut decode_into = |room: usize| {
-                output.truncate(start);
-                output.resize(start + room, 0);
-                decode(block, &mut output[start..])
-            };
-            // Less room only makes a decoder stricter.
-            let [usual, most] =
-                [EXPANSION_USUAL, EXPANSION_MAX].map(|it| PLAIN_BLOCK_BYTES.min(len * it));
-            let written =
-                decode_into(usual).or_else(|| (usual < most).then(|| decode_into(most))?);
-            output.truncate(start + written.ok_or_else(damaged)?);
-        } else {
-            output.extend_from_slice(block);
-        }
-        if output.len() == start {
-            // As `FrameDecoder` does. Validation refuses blocks after an empty one.
+        if !decompress_block(&mut blocks, output, &decode)? {
             return Ok(());
         }
     }
     Err(BatchError::TooLargeDecompressed(limit_bytes))
+}
+
+/// Takes the first of the `blocks` behind [`PLAIN_HEADER`]. Returns whether more may follow.
+pub(super) fn decompress_block(
+    blocks: &mut &[u8],
+    output: &mut Vec<u8>,
+    decode: impl Fn(&[u8], &mut [u8]) -> Option<usize>,
+) -> Result<bool, BatchError> {
+    let damaged = || BatchError::Compression(DAMAGED);
+    let (word, rest) = blocks.split_first_chunk().ok_or_else(damaged)?;
+    let word = u32::from_le_bytes(*word);
+    if word == 0 {
+        return Ok(false);
+    }
+    let (len, start) = ((word & !STORED) as usize, output.len());
+    let block = rest.get(..len).filter(|_| len <= PLAIN_BLOCK_BYTES).ok_or_else(damaged)?;
+    *blocks = &rest[len..];
+    if word & STORED == 0 {
+        let mut decode_into = |room: usize| {
+            output.truncate(start);
+            output.resize(start + room, 0);
+            decode(block, &mut output[start..])
+        };
+        // Less room only makes a decoder stricter.
+        let [usual, most] =
+            [EXPANSION_USUAL, EXPANSION_MAX].map(|it| PLAIN_BLOCK_BYTES.min(len * it));
+        let written = decode_into(usual).or_else(|| (usual < most).then(|| decode_into(most))?);
+        output.truncate(start + written.ok_or_else(damaged)?);
+    } else {
+        output.extend_from_slice(block);
+    }
+    // As `FrameDecoder` does, it ends at an empty block. Validation refuses blocks after one.
+    Ok(output.len() > start)
 }
 
 /// Walks the frame's skeleton: supported flags, every block whole, an end mark, nothing behind it.

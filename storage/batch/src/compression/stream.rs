@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 
 use flate2::bufread::MultiGzDecoder;
 use flate2::write::GzEncoder;
-use lz4_flex::frame::{FrameDecoder, FrameEncoder};
+use lz4_flex::frame::FrameDecoder;
 
 use super::{Codec, lz4, snappy, zstd};
 use crate::error::BatchError;
@@ -36,6 +36,8 @@ impl Codec {
 pub(crate) enum Decoder<'a> {
     Reader(Box<dyn Read + 'a>),
     Snappy(snappy::Blocks<'a>),
+    /// The remaining blocks of a frame with the usual header.
+    Lz4(&'a [u8]),
 }
 
 impl<'a> Decoder<'a> {
@@ -51,7 +53,10 @@ impl<'a> Decoder<'a> {
                 } else {
                     lz4::check_frame(input, |_, _| true)
                 }?;
-                Box::new(FrameDecoder::new(input))
+                match input.strip_prefix(&lz4::PLAIN_HEADER) {
+                    Some(blocks) => return Ok(Self::Lz4(blocks)),
+                    None => Box::new(FrameDecoder::new(input)),
+                }
             }
             Codec::Zstd => Box::new(zstd::decoder(input)?),
         }))
@@ -69,6 +74,7 @@ impl<'a> Decoder<'a> {
                 Some(block) => snappy::decompress_block(block?, output, usize::MAX).map(|()| true),
                 None => Ok(false),
             },
+            Self::Lz4(blocks) => lz4::decompress_block(blocks, output, lz4::decode_stored),
         }
     }
 }
@@ -78,7 +84,7 @@ pub(crate) enum Encoder {
     None(Vec<u8>),
     Gzip(GzEncoder<Vec<u8>>),
     Snappy(Vec<u8>),
-    Lz4(Box<FrameEncoder<Vec<u8>>>),
+    Lz4(Vec<u8>),
     Zstd(::zstd::Encoder<'static, Vec<u8>>),
 }
 
@@ -91,7 +97,10 @@ impl Encoder {
                 snappy::compress(&[], &mut output);
                 Self::Snappy(output)
             }
-            Codec::Lz4 => Self::Lz4(Box::new(lz4::fast_encoder(output))),
+            Codec::Lz4 => {
+                output.extend_from_slice(&lz4::PLAIN_HEADER);
+                Self::Lz4(output)
+            }
             Codec::Zstd => {
                 let encoder = ::zstd::Encoder::new(output, ::zstd::DEFAULT_COMPRESSION_LEVEL);
                 Self::Zstd(encoder.expect("there is memory for the compressor"))
@@ -104,7 +113,7 @@ impl Encoder {
             Self::None(output) => output,
             Self::Gzip(encoder) => encoder,
             Self::Snappy(output) => return snappy::compress_blocks(input, output),
-            Self::Lz4(encoder) => encoder,
+            Self::Lz4(output) => return lz4::compress_blocks(input, None, output),
             Self::Zstd(encoder) => encoder,
         };
         writer.write_all(input).expect(WRITES_SUCCEED);
@@ -114,7 +123,10 @@ impl Encoder {
         match self {
             Self::None(output) | Self::Snappy(output) => output,
             Self::Gzip(encoder) => encoder.finish().expect(WRITES_SUCCEED),
-            Self::Lz4(encoder) => encoder.finish().expect(WRITES_SUCCEED),
+            Self::Lz4(mut output) => {
+                output.extend_from_slice(&lz4::END_MARK);
+                output
+            }
             Self::Zstd(encoder) => encoder.finish().expect(WRITES_SUCCEED),
         }
     }

@@ -2,7 +2,11 @@
 //! room for all of the frames' blocks. So the data decides how much memory is used. The window and
 //! content sizes that a frame claims then allocate nothing.
 
-use zstd::zstd_safe::{DCtx, find_frame_compressed_size, get_error_name, get_frame_content_size};
+use std::cell::Cell;
+
+use zstd::zstd_safe::{
+    CCtx, DCtx, compress_bound, find_frame_compressed_size, get_error_name, get_frame_content_size,
+};
 
 use crate::error::BatchError;
 
@@ -16,11 +20,22 @@ const EXPANSION_MAX: usize = 256;
 
 const WINDOW_LOG_MAX: u32 = 31;
 
+/// A larger context, of a high level or a large batch, is not kept.
+const CONTEXT_BYTES_MAX: usize = 1 << 20;
+
+thread_local! {
+    /// Making one takes a seventh of the time of a small batch.
+    static CONTEXT: Cell<Option<CCtx<'static>>> = const { Cell::new(None) };
+}
+
 /// Compresses with `level` -131072 (fast) to 22 (small).
 pub(super) fn compress(input: &[u8], level: Option<i32>, output: &mut Vec<u8>) {
     let level = level.unwrap_or(zstd::DEFAULT_COMPRESSION_LEVEL).clamp(-131_072, 22);
-    let compressed = zstd::bulk::compress(input, level);
-    output.extend_from_slice(&compressed.expect("the output has room for any input"));
+    let mut context = CONTEXT.take().unwrap_or_default();
+    let mut compressed = Vec::with_capacity(compress_bound(input.len()));
+    context.compress(&mut compressed, input, level).expect("the output has room for any input");
+    output.extend_from_slice(&compressed);
+    CONTEXT.set(Some(context).filter(|context| context.sizeof() <= CONTEXT_BYTES_MAX));
 }
 
 pub(super) fn decompress(

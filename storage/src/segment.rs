@@ -38,8 +38,9 @@ use crate::write_buffer::{SpareMemory, WriteBuffer};
 pub use batch::Batch;
 pub(crate) use batch_check::Expected;
 pub(crate) use direct_queue::DirectQueue;
+use index::SearchCache;
 pub(crate) use index::{Index, IndexEntry, last as last_entry};
-pub(crate) use offset_index::{OffsetEntry, can_hold, last_where};
+pub(crate) use offset_index::{OffsetEntry, can_hold};
 use pages::SegmentPages;
 pub(crate) use reader::{
     HeaderWindow, Located, ReadBatches, ReadRequest, Source, batch_bytes, first_as_new_as,
@@ -47,7 +48,7 @@ pub(crate) use reader::{
     read_batches,
 };
 pub use scan::{Damage, Found, SegmentScan};
-pub(crate) use time_index::{TimeEntry, below as timestamps_below, older_than};
+pub(crate) use time_index::{TimeEntry, below as timestamps_below};
 pub(crate) use transaction_index::TransactionIndex;
 pub(crate) use writer::{DirectWrite, IndexWrite, RollLimits, Writeback};
 
@@ -62,6 +63,14 @@ pub(crate) struct SharedFiles {
     pub(crate) time_index: File,
     /// What the spans of `log` share while there are any: see `log/read/span_bounds.rs`.
     pub(crate) span_loan: RefCell<Weak<Loan>>,
+    searches: RefCell<Option<(u64, Rc<Searches>)>>,
+}
+
+/// What searches have read of a segment's index files.
+#[derive(Default)]
+pub(crate) struct Searches {
+    offsets: SearchCache<OffsetEntry>,
+    times: SearchCache<TimeEntry>,
 }
 
 impl Deref for Files {
@@ -74,7 +83,16 @@ impl Deref for Files {
 
 impl Files {
     fn new(log: File, offset_index: File, time_index: File) -> Self {
-        Self(Rc::new(SharedFiles { log, offset_index, time_index, span_loan: RefCell::default() }))
+        let (span_loan, searches) = Default::default();
+        Self(Rc::new(SharedFiles { log, offset_index, time_index, span_loan, searches }))
+    }
+
+    /// Returns what earlier searches have read. `version` must be another one after the index files
+    /// were changed other than by appends.
+    pub(crate) fn searches(&self, version: u64) -> Rc<Searches> {
+        let mut known = self.0.searches.borrow_mut();
+        known.take_if(|(of, _)| *of != version);
+        known.get_or_insert_with(|| (version, Rc::default())).1.clone()
     }
 
     /// Opens the three files of the segment at `base`.
@@ -303,10 +321,11 @@ impl Segment {
     }
 
     /// Returns the view of a reader of `files` that looks for `offset`.
-    pub(crate) fn source(&self, files: Files, offset: Offset) -> Source {
+    pub(crate) fn source(&self, files: Files, searches: Rc<Searches>, offset: Offset) -> Source {
         let before = |entry: &OffsetEntry| entry.offset < offset;
         Source {
             files,
+            searches,
             base: self.base,
             end: Offset(i64::MAX),
             len: self.len,

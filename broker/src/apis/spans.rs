@@ -15,12 +15,16 @@ pub(super) struct Spans(VecDeque<Box<SpanReader>>);
 
 impl Spans {
     /// Has the broker check every batch, unless the client does. A client that has found damage
-    /// comes back for it on a new connection, where the broker must find it too to repair it.
+    /// comes back for that batch on a new connection, where the broker must find it to repair it.
     pub(super) fn check_for(&mut self, request: &Request) {
-        let peer = &request.peer;
-        let is_trusted = || peer.has_got_span.replace(true) && peer.software.borrow().checks_crc();
-        if !self.is_empty() && !is_trusted() {
+        if self.is_empty() {
+            return;
+        }
+        let is_first = !request.peer.has_got_span.replace(true);
+        if !request.peer.software.borrow().checks_crc() {
             self.0.iter_mut().for_each(|span| span.distrust_cache());
+        } else if is_first {
+            self.0.iter_mut().for_each(|span| span.distrust_first_batch());
         }
     }
 

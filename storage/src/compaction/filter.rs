@@ -11,7 +11,7 @@ use ringlane_batch::{
 };
 
 use super::large_batches::Expander;
-use super::offset_map::OffsetMap;
+use super::offset_map::{Digest, OffsetMap, PREFETCHED_KEYS};
 use crate::log::aborted_check::Aborted;
 use crate::producer_state::LastBatch;
 use crate::types::AbortedTransaction;
@@ -64,6 +64,18 @@ struct Survey {
     drops_tombstone: bool,
 }
 
+/// What is known of a record before the map is asked.
+#[derive(Clone, Copy)]
+enum Fate {
+    /// The map does not reach it, or it is a marker.
+    Stays,
+    Goes,
+    /// It is the last of its key.
+    IsLast,
+    /// That depends on the last offset of this key.
+    Depends(Digest, Offset),
+}
+
 impl Filter<'_> {
     /// Decides on `batch`. Its checksum is right.
     ///
@@ -90,7 +102,9 @@ impl Filter<'_> {
             self.purged_end = batch.next_offset();
             return Ok(header_only(batch, must_stay));
         }
-        if !batch.is_control() && self.aborted.transaction_of(batch).is_some() {
+        let mut offsets = (batch.base_offset().0..=batch.last_offset().0).map(Offset);
+        let is_replaced = offsets.all(|offset| self.map.is_replaced(offset) == Some(true));
+        if is_replaced || !batch.is_control() && self.aborted.transaction_of(batch).is_some() {
             return Ok(header_only(batch, must_stay));
         }
         let stays = self.survey(batch, expander, is_expired).await?;
@@ -162,25 +176,49 @@ impl Filter<'_> {
         is_expired: bool,
     ) -> Result<Survey, BatchError> {
         let mut survey = Survey { records: Vec::new(), tombstones: false, drops_tombstone: false };
+        let mut fates = Vec::with_capacity(PREFETCHED_KEYS);
         let note = |record: &Record<'_>| {
-            let stays = batch.is_control() || self.stays(record, is_expired);
-            survey.drops_tombstone |= !stays && record.value.is_none();
-            survey.tombstones |= stays && record.value.is_none();
-            survey.records.push(stays);
+            let fate = if batch.is_control() { Fate::Stays } else { self.fate(record) };
+            fates.push((fate, record.value.is_none()));
+            if fates.len() == PREFETCHED_KEYS {
+                self.decide(&mut fates, is_expired, &mut survey);
+            }
             true
         };
         expander.for_each(batch, note).await?;
+        self.decide(&mut fates, is_expired, &mut survey);
         Ok(survey)
     }
 
-    fn stays(&self, record: &Record<'_>, is_expired: bool) -> bool {
+    fn fate(&self, record: &Record<'_>) -> Fate {
         if self.map.latest().is_none_or(|latest| record.offset > latest) {
-            return true;
+            return Fate::Stays;
         }
-        // Without a key it was appended before the topic was compacted.
-        let Some(key) = record.key else { return false };
-        let is_last = self.map.get(key).is_none_or(|last| record.offset >= last);
-        is_last && (record.value.is_some() || !is_expired)
+        match (record.key, self.map.is_replaced(record.offset)) {
+            // Without a key it was appended before the topic was compacted.
+            (None, _) | (_, Some(true)) => Fate::Goes,
+            (Some(_), Some(false)) => Fate::IsLast,
+            (Some(key), None) => Fate::Depends(self.map.digest(key), record.offset),
+        }
+    }
+
+    /// Moves the records of `fates` into the `survey`. Each says whether it is a tombstone.
+    fn decide(&self, fates: &mut Vec<(Fate, bool)>, is_expired: bool, survey: &mut Survey) {
+        self.map.prefetch(fates.iter().filter_map(|(fate, _)| match fate {
+            Fate::Depends(digest, _) => Some(*digest),
+            _ => None,
+        }));
+        for (fate, is_tombstone) in fates.drain(..) {
+            let stays = match fate {
+                Fate::Stays => true,
+                Fate::Goes => false,
+                Fate::Depends(key, offset) if self.map.get(key) > Some(offset) => false,
+                Fate::IsLast | Fate::Depends(..) => !(is_tombstone && is_expired),
+            };
+            survey.drops_tombstone |= !stays && is_tombstone;
+            survey.tombstones |= stays && is_tombstone;
+            survey.records.push(stays);
+        }
     }
 }
 

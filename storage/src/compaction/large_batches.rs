@@ -4,8 +4,8 @@
 
 use bytes::Bytes;
 use ringlane_batch::{
-    BatchBuilder, BatchError, BatchFields, BatchView, Codec, Decompressor, Record, RecordStream,
-    StreamingBuilder,
+    BatchBuilder, BatchError, BatchFields, BatchView, Codec, Decompressor, Offset, Record,
+    RecordStream, StreamingBuilder,
 };
 use ringlane_reactor::{Loan, Reactor, SharedPool};
 
@@ -25,6 +25,8 @@ const RECORD_BYTES_MAX: usize = 256 << 10;
 #[derive(Default)]
 pub(crate) struct Expander {
     decompressor: Decompressor,
+    /// The offset and the checksum of the batch whose records it holds, for the rebuild.
+    held: Option<(Offset, u32)>,
     /// What streams borrow their memory from, and its capacity.
     memory: Option<(SharedPool, u64)>,
 }
@@ -39,7 +41,7 @@ struct Stream<'a> {
 
 impl Expander {
     pub(crate) fn new(memory: Option<(SharedPool, u64)>) -> Self {
-        Self { decompressor: Decompressor::new(), memory }
+        Self { decompressor: Decompressor::new(), held: None, memory }
     }
 
     /// Shows `visit` the records of `batch` until it returns false. Returns whether it never did.
@@ -109,10 +111,19 @@ impl Expander {
         if input.len() > bytes_max || codec.estimate_decompressed(input) > WHOLE_BYTES_MAX {
             return Ok(None);
         }
-        match self.decompressor.decompress(codec, input, bytes_max) {
-            Err(BatchError::TooLargeDecompressed(_)) => Ok(None),
-            payload => payload.map(Some),
+        if codec == Codec::None {
+            return Ok(Some(input));
         }
+        let identity = Some((batch.base_offset(), batch.stored_crc()));
+        if self.held != identity {
+            self.held = None;
+            match self.decompressor.decompress(codec, input, WHOLE_BYTES_MAX) {
+                Err(BatchError::TooLargeDecompressed(_)) => return Ok(None),
+                decompressed => decompressed?,
+            };
+            self.held = identity;
+        }
+        Ok(Some(self.decompressor.output()).filter(|payload| payload.len() <= bytes_max))
     }
 
     async fn stream<'a>(&self, batch: &BatchView<'a>) -> Result<Stream<'a>, BatchError> {

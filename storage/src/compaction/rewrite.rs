@@ -14,7 +14,7 @@ use ringlane_reactor::{Disk, OpenOptions};
 
 use super::filter::{Filter, Retained};
 use super::large_batches::Expander;
-use super::offset_map::OffsetMap;
+use super::offset_map::{Digest, OffsetMap, PREFETCHED_KEYS};
 use super::pace::Pace;
 use super::plan::{Dirty, GroupLimits, groups};
 use super::source::SealedBatches;
@@ -179,7 +179,8 @@ impl Round<'_> {
             self.settings.load_factor,
             keys_wanted,
             self.hash_key,
-        );
+        )
+        .tracking(first, keys_wanted);
         for segment in self.job.segments.iter().filter(|segment| segment.end > first) {
             self.check_policy()?;
             match self.map_remaining(segment, &mut map).await? {
@@ -270,6 +271,7 @@ impl Round<'_> {
             disk_read_bytes: None,
             counted_page: Default::default(),
             pages: None,
+            searches: Rc::default(),
             files: files.clone(),
             base: segment.base,
             end: segment.end,
@@ -485,22 +487,34 @@ async fn map_batch(
     map: &mut OffsetMap,
     expander: &mut Expander,
 ) -> Result<bool, BatchError> {
+    let mut keys = Vec::with_capacity(PREFETCHED_KEYS);
     let put = |record: &Record<'_>| {
-        if record.offset < first {
-            return true;
+        if record.offset >= first {
+            keys.push((record.key.map(|key| map.digest(key)), record.offset));
         }
-        if record.key.is_some_and(|key| !map.put(key, record.offset)) {
-            return false;
-        }
-        // The map may be full at the next key. The round then ends here, within the batch.
-        map.cover(record.offset);
-        true
+        keys.len() < PREFETCHED_KEYS || put_keys(&mut keys, map)
     };
     if !batch.is_control() && batch.record_count() > 0 && !expander.for_each(batch, put).await? {
         return Ok(false);
     }
+    if !put_keys(&mut keys, map) {
+        return Ok(false);
+    }
     map.cover(batch.last_offset());
     Ok(true)
+}
+
+/// Moves `keys` into the map. False when it was full before their end.
+fn put_keys(keys: &mut Vec<(Option<Digest>, Offset)>, map: &mut OffsetMap) -> bool {
+    map.prefetch(keys.iter().filter_map(|(digest, _)| *digest));
+    for (digest, offset) in keys.drain(..) {
+        if digest.is_some_and(|digest| !map.put(digest, offset)) {
+            return false;
+        }
+        // The map may be full at the next key. The round then ends here, within the batch.
+        map.cover(offset);
+    }
+    true
 }
 
 fn damaged(error: BatchError) -> io::Error {

@@ -215,6 +215,7 @@ fn source_of(log: &Log, base: Offset, files: Files, offset: Offset) -> Option<So
     let history_end = to_end.unwrap_or(enough).saturating_sub(TAIL_BYTES);
     let history = (history_end > 0).then(|| (log.0.manager().device().clone(), history_end));
     let disk_read_bytes = Some(state.open_files.disk_read_bytes.clone());
-    let source = state.segments[index].source(files, offset);
+    let searches = files.searches(state.files_version().number());
+    let source = state.segments[index].source(files, searches, offset);
     Some(Source { end, pages, history, disk_read_bytes, ..source })
 }

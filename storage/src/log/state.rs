@@ -53,6 +53,13 @@ pub(crate) struct FilesVersion {
     indexes_distrusted: u64,
 }
 
+impl FilesVersion {
+    /// Returns a number that grows with each change.
+    pub(crate) fn number(self) -> u64 {
+        self.truncations + self.replacements + self.indexes_distrusted
+    }
+}
+
 /// What recovery finds in a directory.
 pub(crate) struct Loaded {
     pub(crate) segments: Vec<Segment>,

@@ -294,7 +294,7 @@ async fn find_cut(log: &Log, offset: Offset) -> Result<Cut, StorageError> {
     let source = {
         let state = log.0.state.borrow();
         let index = state.segment_index(offset);
-        state.segments[index].source(files.clone(), offset)
+        state.segments[index].source(files.clone(), Default::default(), offset)
     };
     let batch = locate(&source, offset).await;
     let batch = batch.map_err(StorageError::io("read a segment in", &dir))?;

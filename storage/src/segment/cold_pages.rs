@@ -2,7 +2,8 @@
 //!
 //! Linux evicts the oldest pages that were used once, and a long replay would so push out the tails
 //! of all logs. But other readers often follow the first. So what the drive has read stays cached
-//! until more than a capacity of later reads has come, and is then dropped.
+//! until more than a capacity of later reads has come, and is then dropped. A range is noted when
+//! its first reader has reached it, because readahead that was dropped would be read twice.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -33,7 +34,7 @@ struct Reads {
 type Surplus = BTreeMap<Arc<Path>, Vec<Range<u64>>>;
 
 impl ColdPages {
-    /// Notes that the drive reads `range` of the file at `path`, and drops what exceeds `capacity`.
+    /// Notes that a reader has got `range` of `path` from the drive. Drops what exceeds `capacity`.
     pub(super) fn note(
         &self,
         reactor: &Reactor,

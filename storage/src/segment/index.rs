@@ -3,6 +3,8 @@
 //! the shard's checkpoint, or from the batches behind it. So no entry is urgent. The tail of the
 //! log, which is read most, is found without the file.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
@@ -143,6 +145,69 @@ impl<E: IndexEntry> Index<E> {
     }
 }
 
+/// What searches have read of one index file, so that the next ones take one system call or none.
+/// It is valid while the file is only appended to.
+pub(crate) struct SearchCache<E> {
+    /// The first entries of the blocks at which searches have branched, by their number.
+    pivots: RefCell<BTreeMap<u32, E>>,
+    /// The block in which the last search ended, with the number of its first entry.
+    block: RefCell<(u32, Vec<E>)>,
+}
+
+impl<E> Default for SearchCache<E> {
+    fn default() -> Self {
+        Self { pivots: RefCell::default(), block: RefCell::default() }
+    }
+}
+
+impl<E: IndexEntry> SearchCache<E> {
+    /// Returns the last of the first `count` entries of `file` that matches `before`. Matching
+    /// entries come first.
+    pub(crate) async fn last_where(
+        &self,
+        file: &File,
+        base: Offset,
+        count: u32,
+        before: impl Fn(&E) -> bool,
+    ) -> io::Result<Option<E>> {
+        Ok(self.search(file, base.0, count, &before).await?.1.filter(before))
+    }
+
+    async fn search(
+        &self,
+        file: &File,
+        base: i64,
+        count: u32,
+        before: impl Fn(&E) -> bool,
+    ) -> io::Result<(u32, Option<E>)> {
+        // Blocks up to `low` begin with a match, unless it is 0. Those from `high` on do not.
+        let (mut low, mut high) = (0, count.div_ceil(BLOCK_ENTRIES));
+        while high - low > 1 {
+            let middle = low.midpoint(high);
+            let known = self.pivots.borrow().get(&middle).copied();
+            let pivot = match known {
+                Some(pivot) => pivot,
+                None => read_entries::<E>(file, base, middle * BLOCK_ENTRIES, 1).await?[0],
+            };
+            if known.is_none() {
+                self.pivots.borrow_mut().insert(middle, pivot);
+            }
+            (low, high) = if before(&pivot) { (middle, high) } else { (low, middle) };
+        }
+        let first = low * BLOCK_ENTRIES;
+        let len = BLOCK_ENTRIES.min(count - first);
+        let has_block =
+            |(start, block): &(u32, Vec<E>)| *start == first && block.len() == len as usize;
+        if !has_block(&self.block.borrow()) {
+            self.block.replace((first, read_entries(file, base, first, len).await?));
+        }
+        let (_, block) = &*self.block.borrow();
+        // Where the entries are in no order, the block's first is before the rest still.
+        let within = block.partition_point(&before).max(usize::from(low > 0));
+        Ok((first + within as u32, within.checked_sub(1).map(|at| block[at])))
+    }
+}
+
 /// Returns how many of the first `count` entries of a file match `before`, and the last of them.
 /// Matching entries come first.
 pub(crate) async fn search<E: IndexEntry>(
@@ -151,21 +216,7 @@ pub(crate) async fn search<E: IndexEntry>(
     count: u32,
     before: impl Fn(&E) -> bool,
 ) -> io::Result<(u32, Option<E>)> {
-    // Entries below `low` are before, those from `high` on are not.
-    let (mut low, mut high) = (0, count);
-    while high - low > BLOCK_ENTRIES {
-        let middle = low + (high - low) / 2;
-        let entry = read_entries::<E>(file, base, middle, 1).await?[0];
-        if before(&entry) {
-            low = middle;
-        } else {
-            high = middle;
-        }
-    }
-    let block = read_entries::<E>(file, base, low, high - low).await?;
-    // Where the entries are in no order, entry `low` is before the rest still.
-    let within = block.partition_point(&before).max(usize::from(low > 0));
-    Ok((low + within as u32, within.checked_sub(1).map(|at| block[at])))
+    SearchCache::default().search(file, base, count, before).await
 }
 
 /// Searches as [`search`] does, for the entries below `offset`. A power cut may have left the file

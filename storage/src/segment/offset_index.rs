@@ -3,9 +3,8 @@
 //! batch's last record.
 
 use ringlane_batch::Offset;
-use ringlane_reactor::File;
 
-use super::index::{IndexEntry, search};
+use super::index::IndexEntry;
 
 /// The batch at `position` holds `offset`, as its last.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,25 +38,4 @@ pub(super) fn relative(offset: Offset, base: i64) -> i32 {
 /// Returns whether an index of a segment that starts at `base` can hold `offset`.
 pub(crate) fn can_hold(offset: Offset, base: Offset) -> bool {
     (0..=i64::from(i32::MAX)).contains(&offset.distance_from(base))
-}
-
-/// Returns how many of the `count` entries in the file are below `offset`, and the last of them.
-pub(crate) async fn below(
-    file: &File,
-    base: Offset,
-    count: u32,
-    offset: Offset,
-) -> std::io::Result<(u32, Option<OffsetEntry>)> {
-    search(file, base.0, count, |entry: &OffsetEntry| entry.offset < offset).await
-}
-
-/// Returns the last of the `count` entries in the file for which `before` holds. It holds for all
-/// entries before that, too.
-pub(crate) async fn last_where(
-    file: &File,
-    base: Offset,
-    count: u32,
-    before: impl Fn(&OffsetEntry) -> bool,
-) -> std::io::Result<Option<OffsetEntry>> {
-    Ok(search(file, base.0, count, &before).await?.1.filter(before))
 }

@@ -1,6 +1,10 @@
 //! Remembers which bytes of a segment the drive has read into the page cache, and nobody has
 //! checked since. Those are not sent without a check. All shards that read the segment share this.
+//!
+//! The kernel does not tell which pages it reads ahead, only how many. So all that may be among
+//! them counts, until a reader has reached it. Only then may `cold_pages.rs` drop it.
 
+use std::io;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
@@ -9,8 +13,13 @@ use ringlane_reactor::{File, Reactor, SharedCell};
 
 use super::cold_pages::ColdPages;
 
-/// The kernel reads no further than this ahead of a reader.
+/// The kernel reads no further than this ahead of a reader, or than two of its windows.
 const READAHEAD_BYTES_MAX: u64 = 32 << 20;
+/// Counting the readahead takes two system calls. A shorter read is counted only where the drive
+/// has been reading.
+const COUNTED_BYTES_MIN: usize = 64 << 10;
+/// Linux's first window of readahead has up to so many times the pages of the read that starts it.
+const FIRST_WINDOW_FACTOR: u64 = 4;
 /// How many ranges a set tells apart. Beyond that, it also takes the smallest gap between them.
 const RANGES_MAX: usize = 64;
 
@@ -25,12 +34,19 @@ pub(crate) struct SegmentPages {
 #[derive(Default)]
 struct State {
     unchecked: Ranges,
+    /// The part of them that the drive is known to have read for readers.
+    from_drive: Ranges,
     /// Spans whose read or check has failed.
     failed: Ranges,
-    /// What the kernel has read ahead, and no reader has reached yet.
-    readahead_bytes: u64,
     /// Readahead that a read of headers has started, which waits for no budget.
     unadmitted_bytes: u64,
+}
+
+impl State {
+    fn expect_from_drive(&mut self, range: Range<u64>) {
+        self.unchecked.insert(range.clone());
+        self.from_drive.insert(range);
+    }
 }
 
 /// What [`SegmentPages::read_cached`] has found.
@@ -52,31 +68,27 @@ impl SegmentPages {
 
     /// Like [`File::read_cached`], and notes what the drive reads. That includes the missing bytes,
     /// which the caller reads next.
-    pub(crate) fn read_cached(
-        &self,
-        reactor: &Reactor,
-        file: &File,
-        at: u64,
-        len: usize,
-    ) -> std::io::Result<CachedRead> {
-        let (bytes, started) = file.count_readahead(|file| file.read_cached(at, len));
+    pub(crate) fn read_cached(&self, file: &File, at: u64, len: usize) -> io::Result<CachedRead> {
+        let (end, read) = (at + len as u64, |file: &File| file.read_cached(at, len));
+        let is_counted = len >= COUNTED_BYTES_MIN || self.has_unchecked(at..end);
+        let (bytes, started) =
+            if is_counted { file.count_readahead(read) } else { (read(file), 0) };
         let bytes = bytes?;
-        let missing = (len - bytes.len()) as u64;
-        let start = if bytes.is_empty() { at - at % file.page_bytes() } else { at };
-        let drive_bytes = self.state.with(|state| {
-            if missing > 0 || started > 0 {
-                state.unchecked.insert(start..at + len as u64 + READAHEAD_BYTES_MAX);
-            }
-            // Missing pages may be part of an earlier readahead, which has been counted.
-            let known = state.readahead_bytes + started;
-            state.readahead_bytes = known.saturating_sub(len as u64).min(READAHEAD_BYTES_MAX);
-            started + missing.saturating_sub(known)
-        });
-        if drive_bytes > 0 {
-            let (cold, capacity) = &self.cold;
-            cold.note(reactor, &self.path, at..at + drive_bytes, *capacity);
+        let (missing, page_bytes) = ((len - bytes.len()) as u64, file.page_bytes());
+        if missing == 0 && started == 0 {
+            return Ok(CachedRead { bytes, drive_bytes: 0 });
         }
-        Ok(CachedRead { bytes, drive_bytes })
+        let start = if bytes.is_empty() { at - at % page_bytes } else { at };
+        // XFS also refuses cached bytes, while a write holds the file's lock.
+        if started > 0 || !file.has_pages(at, len) {
+            let ahead = READAHEAD_BYTES_MAX.max(2 * started);
+            self.state.with(|state| state.expect_from_drive(start..end + ahead));
+            return Ok(CachedRead { bytes, drive_bytes: started.max(missing) });
+        }
+        // Without a count, the pages may be those that this read has just asked the drive for.
+        let ahead = if is_counted { 0 } else { FIRST_WINDOW_FACTOR * (len as u64 + page_bytes) };
+        self.state.with(|state| state.unchecked.insert(start..end + ahead));
+        Ok(CachedRead { bytes, drive_bytes: if is_counted { 0 } else { missing } })
     }
 
     /// Leaves it to the next read of a span to wait for the budget of `drive_bytes`.
@@ -91,9 +103,16 @@ impl SegmentPages {
         self.state.with(|state| std::mem::take(&mut state.unadmitted_bytes))
     }
 
-    /// Notes that a reader at `position` may find pages that the kernel has just read ahead.
-    pub(crate) fn expect_readahead(&self, position: u64) {
-        self.state.with(|state| state.unchecked.insert(position..position + READAHEAD_BYTES_MAX));
+    /// Looks at the page at `probe`, ahead of a reader at `position`. If it is missing, the reader
+    /// may follow readahead that a scan or another program began, which goes on without a miss.
+    pub(crate) fn look_ahead(&self, file: &File, position: u64, probe: u64) {
+        let starts_no_read = || file.count_readahead(|file| file.read_cached(probe, 1)).1 == 0;
+        if !self.has_unchecked(probe..probe + 1)
+            && !file.try_has_pages(probe, 1).unwrap_or_else(starts_no_read)
+        {
+            let range = position..position + READAHEAD_BYTES_MAX;
+            self.state.with(|state| state.expect_from_drive(range));
+        }
     }
 
     /// Returns whether the drive may have read any of `range` since it was last checked.
@@ -101,9 +120,16 @@ impl SegmentPages {
         self.state.with(|state| state.unchecked.overlaps(&range))
     }
 
-    /// Notes that `range` consists of intact batches.
-    pub(crate) fn note_checked(&self, range: Range<u64>) {
-        self.state.with(|state| state.unchecked.remove(range));
+    /// Notes that a reader has reached `range`, which consists of intact batches.
+    pub(crate) fn note_checked(&self, reactor: &Reactor, range: Range<u64>) {
+        let from_drive = self.state.with(|state| {
+            state.unchecked.remove(range.clone());
+            state.from_drive.remove(range)
+        });
+        if let Some(range) = from_drive {
+            let (cold, capacity) = &self.cold;
+            cold.note(reactor, &self.path, range, *capacity);
+        }
     }
 
     /// Notes that something in `range` could not be read, or was damaged.
@@ -140,14 +166,18 @@ impl Ranges {
         self.bound();
     }
 
-    fn remove(&mut self, range: Range<u64>) {
+    /// Returns the part of `range` from the first byte that it held to the last.
+    fn remove(&mut self, range: Range<u64>) -> Option<Range<u64>> {
         let first = self.0.partition_point(|it| it.end <= range.start);
         let end = self.0.partition_point(|it| it.start < range.end);
-        if first < end && !range.is_empty() {
-            let rest = [self.0[first].start..range.start, range.end..self.0[end - 1].end];
-            self.0.splice(first..end, rest.into_iter().filter(|it| !it.is_empty()));
-            self.bound();
+        if first >= end || range.is_empty() {
+            return None;
         }
+        let held = self.0[first].start..self.0[end - 1].end;
+        let rest = [held.start..range.start, range.end..held.end];
+        self.0.splice(first..end, rest.into_iter().filter(|it| !it.is_empty()));
+        self.bound();
+        Some(held.start.max(range.start)..held.end.min(range.end))
     }
 
     fn bound(&mut self) {
@@ -175,9 +205,12 @@ mod tests {
                 let range = start..start + 1 + rng.below(8);
                 model[range.start as usize..range.end as usize].fill(is_inserted);
                 if is_inserted {
-                    ranges.insert(range)
+                    ranges.insert(range);
                 } else {
-                    ranges.remove(range)
+                    let held =
+                        Vec::from_iter(range.clone().filter(|at| ranges.overlaps(&(*at..at + 1))));
+                    let hull = held.first().zip(held.last()).map(|(first, last)| *first..last + 1);
+                    assert_eq!(ranges.remove(range), hull);
                 }
                 assert!(ranges.0.len() <= RANGES_MAX);
                 for (at, is_held) in (0..).zip(&model) {

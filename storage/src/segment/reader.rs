@@ -13,7 +13,7 @@ use ringlane_reactor::{Device, File, Reactor};
 
 use super::pages::{CachedRead, SegmentPages};
 use super::walk::{BatchHeaders, ReadHeaders};
-use super::{DirectQueue, Files, TimeEntry, offset_index};
+use super::{DirectQueue, Files, OffsetEntry, Searches, TimeEntry};
 use crate::write_buffer::WriteBuffer;
 
 /// How much a search reads at once: about the bytes between an index entry and the wanted batch.
@@ -169,6 +169,8 @@ pub(crate) struct Source {
     pub(crate) floor: u64,
     /// Entries in the offset index file.
     pub(crate) offset_entries: u32,
+    /// What earlier searches have read of both index files.
+    pub(crate) searches: Rc<Searches>,
     /// The position to start at, if it was in memory.
     pub(crate) start: Option<u32>,
 }
@@ -184,13 +186,31 @@ pub(crate) async fn read_fully(file: &File, at: u64, len: usize) -> io::Result<V
 }
 
 impl Source {
+    /// Returns the last entry of the offset index file for which `before` holds. It holds for all
+    /// entries before that, too.
+    pub(crate) async fn last_offset_entry(
+        &self,
+        before: impl Fn(&OffsetEntry) -> bool,
+    ) -> io::Result<Option<OffsetEntry>> {
+        let (file, count) = (&self.files.offset_index, self.offset_entries);
+        self.searches.offsets.last_where(file, self.base, count, before).await
+    }
+
+    /// Returns the last of the `count` entries of the time index file that is below `timestamp`.
+    pub(crate) async fn last_entry_older_than(
+        &self,
+        count: u32,
+        timestamp: TimestampMs,
+    ) -> io::Result<Option<TimeEntry>> {
+        let is_older = |entry: &TimeEntry| entry.timestamp < timestamp;
+        self.searches.times.last_where(&self.files.time_index, self.base, count, is_older).await
+    }
+
     async fn begin_before(&self, offset: Offset) -> io::Result<Begin> {
         if let Some(position) = self.start {
             return Ok(Begin { position: u64::from(position).max(self.floor), ends_with: None });
         }
-        let count = self.offset_entries;
-        let (_, entry) =
-            offset_index::below(&self.files.offset_index, self.base, count, offset).await?;
+        let entry = self.last_offset_entry(|entry| entry.offset < offset).await?;
         let position = entry.map_or(0, |entry| u64::from(entry.position));
         if position > self.len {
             return Err(index_fault(format!(
@@ -207,7 +227,9 @@ impl Source {
     /// A read that skips ahead of it makes Linux go on in single pages instead of large folios,
     /// which doubles the CPU for reading and sending them.
     pub(crate) fn approach(&self, range: Range<u64>) -> io::Result<()> {
-        if self.pages.as_ref().is_some_and(|(_, pages)| pages.has_unchecked(range.clone())) {
+        if self.pages.as_ref().is_some_and(|(_, pages)| pages.has_unchecked(range.clone()))
+            && self.files.log.try_has_pages(range.end - 1, 1) != Some(true)
+        {
             for at in range.step_by(READAHEAD_STEP_BYTES).skip(1) {
                 self.read_cached(at, 1)?;
             }
@@ -222,7 +244,7 @@ impl Source {
         // Only the first read of a page starts readahead, and a walk reads many headers in each.
         let is_repeated = self.counted_page.replace(last) == first && first == last;
         let CachedRead { bytes, drive_bytes } = match self.pages.as_ref().filter(|_| !is_repeated) {
-            Some((reactor, pages)) => pages.read_cached(reactor, file, at, len)?,
+            Some((_, pages)) => pages.read_cached(file, at, len)?,
             None => CachedRead { bytes: file.read_cached(at, len)?, drive_bytes: 0 },
         };
         if let Some(count) = &self.disk_read_bytes {
@@ -366,14 +388,16 @@ pub(crate) async fn locate_with_preceding(
     Ok(None)
 }
 
-/// Returns the first batch that ends at `from` or later and has a record as new as `timestamp`.
+/// Returns the first batch from `first` on that has a record as new as `timestamp`.
 pub(crate) async fn first_as_new_as(
     source: &Source,
     timestamp: TimestampMs,
-    from: Offset,
+    first: Located,
 ) -> io::Result<Option<Located>> {
-    let Some(first) = locate(source, from).await? else { return Ok(None) };
-    let mut headers = BatchHeaders::from(source, first.position);
+    if first.max_timestamp >= timestamp {
+        return Ok(Some(first));
+    }
+    let mut headers = BatchHeaders::from(source, first.position + first.len);
     while let Some(batch) = headers.next().await? {
         if batch.max_timestamp >= timestamp {
             return Ok(Some(batch));

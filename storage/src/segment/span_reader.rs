@@ -22,6 +22,9 @@ const LARGE_BATCH_BYTES: usize = 64 << 10;
 /// Trusted pages take no memory, so a piece of them may be this many times as large.
 const CACHED_FACTOR: usize = 4;
 
+/// How often a reader waits for a write to a cached file, before it copies the piece.
+const LOCK_WAITS_MAX: usize = 3;
+
 /// How much [`SpanReader::into_checked`] reads at once.
 const CHECKED_BYTES: u64 = 256 << 10;
 
@@ -35,9 +38,9 @@ pub struct SpanReader {
     /// Reads from the drive before this position draw on the budget.
     history: Option<(ReadBudget, u64)>,
     is_cold: bool,
-    /// Whether the receiver checks the CRC. Another program may have read damaged bytes into the
-    /// page cache, so otherwise no byte is sent unread.
-    trusts_cache: bool,
+    /// No byte before this position is sent unread, because another program may have read damaged
+    /// bytes into the page cache.
+    trusted_from: u64,
     /// The position of the next byte to be sent.
     position: u64,
     /// The end of the last range of trusted pages. A socket that has not taken all of it is full,
@@ -77,7 +80,7 @@ impl SpanReader {
             pages,
             history,
             is_cold,
-            trusts_cache: true,
+            trusted_from: position,
             position,
             offered_end: position,
             check,
@@ -108,7 +111,12 @@ impl SpanReader {
 
     /// Checks cached batches too, for a receiver that does not.
     pub fn distrust_cache(&mut self) {
-        self.trusts_cache = false;
+        self.trusted_from = self.expected.end;
+    }
+
+    /// Checks the first batch even if it is cached, for a receiver that may have found it damaged.
+    pub fn distrust_first_batch(&mut self) {
+        self.trusted_from = self.expected.first.position + self.expected.first.len;
     }
 
     /// Returns how large the next piece has to be for its first batch to be read only once, if that
@@ -185,31 +193,46 @@ impl SpanReader {
             if zero_copy && let Some(range) = file.range(at, len)? {
                 return Ok(SpanPiece::Cached(range));
             }
-            let cached = self.pages.read_cached(reactor, file, at, len)?;
+            let cached = self.pages.read_cached(file, at, len)?;
             if cached.bytes.len() == len {
                 return Ok(SpanPiece::Copied(cached.bytes.into()));
             }
             // The drive may return other bytes than those that were checked.
             self.check = self.previous_check.clone();
-        } else if zero_copy
-            && self.trusts_cache
-            && self.check.position == self.expected.first.position
-        {
+        } else if zero_copy && at >= self.trusted_from {
             let factor = if at < self.offered_end { 1 } else { CACHED_FACTOR };
             let len = self.len().min(bytes_max.saturating_mul(factor));
-            // The look at the page cache can start readahead, and another reader can meanwhile.
-            let is_trusted = || !self.pages.has_unchecked(at..at + len as u64);
-            if is_trusted()
-                && let Some(range) = file.range(at, len)?
-                && is_trusted()
-            {
+            if let Some(range) = self.trusted_range(file, len).await? {
                 self.offered_end = at + len as u64;
                 return Ok(SpanPiece::Cached(range));
             }
         }
-        let bytes = self.read_intact(reactor, file, bytes_max).await?;
+        let end = if zero_copy && at < self.trusted_from { self.trusted_from } else { u64::MAX };
+        let bytes =
+            self.read_intact(reactor, file, (end - at).min(bytes_max as u64) as usize).await?;
         let range = if zero_copy { file.range(at, bytes.len())? } else { None };
         Ok(range.map_or(SpanPiece::Copied(bytes), SpanPiece::Cached))
+    }
+
+    /// Returns the next `len` bytes if they are cached and need no check.
+    async fn trusted_range(&self, file: &File, len: usize) -> io::Result<Option<FileRange>> {
+        let at = self.position;
+        // The look at the page cache can start readahead, and another reader can meanwhile.
+        let is_trusted = || !self.pages.has_unchecked(at..at + len as u64);
+        for _ in 0..LOCK_WAITS_MAX {
+            if !is_trusted() {
+                break;
+            }
+            if let Some(range) = file.range(at, len)? {
+                return Ok(is_trusted().then_some(range));
+            }
+            if file.try_has_pages(at, len) != Some(true) {
+                break;
+            }
+            // On XFS a write holds the file's lock, for which sendfile(2) would block the shard.
+            file.read_at(vec![0], at + len as u64 - 1).await?;
+        }
+        Ok(None)
     }
 
     /// Checks on until the batch of the next byte is whole. Returns the next bytes as they were
@@ -249,8 +272,7 @@ impl SpanReader {
         len: usize,
     ) -> io::Result<Bytes> {
         let at = self.check.position;
-        let CachedRead { mut bytes, drive_bytes } =
-            self.pages.read_cached(reactor, file, at, len)?;
+        let CachedRead { mut bytes, drive_bytes } = self.pages.read_cached(file, at, len)?;
         let drive_bytes = drive_bytes + self.pages.take_unadmitted();
         if let Some((budget, end)) = &self.history
             && at < *end
@@ -266,7 +288,7 @@ impl SpanReader {
         }
         let before = self.check.intact_end;
         self.check.take(&bytes, &self.expected)?;
-        self.pages.note_checked(before..self.check.intact_end);
+        self.pages.note_checked(reactor, before..self.check.intact_end);
         Ok(bytes.into())
     }
 }

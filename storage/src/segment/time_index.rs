@@ -5,7 +5,7 @@
 use ringlane_batch::{Offset, TimestampMs};
 use ringlane_reactor::File;
 
-use super::index::{IndexEntry, search, search_synced};
+use super::index::{IndexEntry, search_synced};
 use super::offset_index::relative;
 
 /// The largest timestamp of all batches up to `offset`, where the batch with it ends.
@@ -41,14 +41,4 @@ pub(crate) async fn below(
     offset: Offset,
 ) -> std::io::Result<(u32, Option<TimeEntry>)> {
     search_synced(file, base, count, offset, |entry: &TimeEntry| entry.offset).await
-}
-
-/// Returns the last of the `count` entries in the file whose timestamp is below `timestamp`.
-pub(crate) async fn older_than(
-    file: &File,
-    base: Offset,
-    count: u32,
-    timestamp: TimestampMs,
-) -> std::io::Result<Option<TimeEntry>> {
-    Ok(search(file, base.0, count, |entry: &TimeEntry| entry.timestamp < timestamp).await?.1)
 }

@@ -6,6 +6,7 @@ use super::load::Loaded;
 const MIB: u64 = 1 << 20;
 const REQUESTS: &str = "queued.max.request.bytes";
 const LOG_BUFFERS: &str = "ringlane.log.buffer.bytes";
+const PAGE_CACHE: &str = "ringlane.fetch.page.cache.bytes";
 const JOURNAL_GROUP: &str = "ringlane.journal.group.bytes";
 /// What the write buffers of a shard take in one log directory.
 const WRITE_BUFFER_BYTES: u64 = 80 * MIB;
@@ -70,7 +71,7 @@ impl Loaded {
                 4 * journals,
                 0,
             ),
-            ("ringlane.fetch.page.cache.bytes", config.fetch_page_cache_bytes as u64, 4, 16 * MIB),
+            (PAGE_CACHE, config.fetch_page_cache_bytes as u64, 4, 16 * MIB),
             // An eighth, since a body is copied into its batch.
             ("ringlane.rest.buffer.bytes", rest_buffers, 16, 12 * MIB),
             // An eighth, for three buffers each.
@@ -107,6 +108,11 @@ impl Loaded {
                 lowered.push(format!("{key}={fitting}"));
             }
         }
+        // The page cache is the only bound that is not the process's memory, so it also grows.
+        if !self.given.contains_key(PAGE_CACHE) {
+            let quarter = i64::try_from(memory_bytes / 4).expect("a quarter of 64 bits");
+            self.config.fetch_page_cache_bytes = self.config.fetch_page_cache_bytes.max(quarter);
+        }
         lowered
     }
 }
@@ -121,6 +127,16 @@ mod tests {
         let before = loaded.config.clone();
         assert_eq!(loaded.fit_into(16 << 30, 4), [""; 0]);
         assert_eq!(loaded.config, before);
+    }
+
+    #[test]
+    fn the_bound_on_cached_pages_grows_with_the_host_unless_it_is_given() {
+        let given = ["ringlane.fetch.page.cache.bytes=1073741824".to_owned()];
+        for (given, bound) in [(&[][..], 128 << 30), (&given, 1 << 30)] {
+            let mut loaded = load(None, given).expect("good");
+            loaded.fit_into(512 << 30, 64);
+            assert_eq!(loaded.config.fetch_page_cache_bytes, bound);
+        }
     }
 
     #[test]

@@ -29,7 +29,8 @@ fn batch(base: i64, rows: &[Row<'_>]) -> Vec<u8> {
 
 fn map(keys: &[(&str, i64)], latest: i64) -> OffsetMap {
     let mut map = OffsetMap::new(1 << 10, 0.9, 20, (5, 6));
-    keys.iter().for_each(|(key, offset)| assert!(map.put(key.as_bytes(), Offset(*offset))));
+    keys.iter()
+        .for_each(|(key, offset)| assert!(map.put(map.digest(key.as_bytes()), Offset(*offset))));
     map.cover(Offset(latest));
     map
 }

@@ -21,17 +21,17 @@ use crate::segment::{
     Files, Found, IndexEntry, Located, Segment, SegmentScan, Source, TimeEntry, last_entry, locate,
 };
 
+pub(super) fn is_named_by(batch: &Located, entry: &TimeEntry) -> bool {
+    batch.last == entry.offset && batch.max_timestamp == entry.timestamp
+}
+
 /// Returns whether a time index entry of the segment at `base` matches its batches. One of them
 /// must end there and have that timestamp. An entry counts as right if the batch is damaged.
 pub(crate) async fn is_of_segment(log: &Log, base: Offset, entry: &TimeEntry) -> bool {
     if entry.offset < base || entry.offset >= log.segment_end(base) {
         return false;
     }
-    let says_so = |found: Option<Located>| {
-        found.is_some_and(|batch| {
-            batch.last == entry.offset && batch.max_timestamp == entry.timestamp
-        })
-    };
+    let says_so = |found: Option<Located>| found.is_some_and(|batch| is_named_by(&batch, entry));
     let found = with_source(log, entry.offset, async |source| locate(source, entry.offset).await);
     match found.await {
         Ok(Some((found, _))) => says_so(found),

@@ -4,17 +4,17 @@
 use std::io;
 
 use bytes::Bytes;
-use ringlane_batch::{BatchView, LeaderEpoch, Offset, RecordStream, TimestampMs};
+use ringlane_batch::{BatchView, Codec, LeaderEpoch, Offset, RecordStream, Records, TimestampMs};
 use ringlane_reactor::LocalFuture;
 
-use super::index_faults::{distrust_indexes, find_without_index, is_of_segment};
+use super::index_faults::{distrust_indexes, find_without_index, is_named_by, is_of_segment};
 use super::with_source;
 use crate::error::ReadError;
 use crate::kafka_files::names::FileKind;
 use crate::log::Log;
 use crate::segment::{
     Located, Source, TimeEntry, batch_bytes, first_as_new_as, headers_near, largest_from, locate,
-    max_timestamps, older_than, timestamps_below,
+    max_timestamps, timestamps_below,
 };
 
 /// Limit for decompression. Every batch was decompressed and checked when it was appended.
@@ -264,57 +264,95 @@ fn first_in_segment(
     timestamp: TimestampMs,
 ) -> LocalFuture<'_, Result<Option<TimestampedOffset>, ReadError>> {
     Box::pin(async move {
-        let Some(from) = time_index_floor(log, base, timestamp).await? else { return Ok(None) };
+        let Some(floor) = time_index_floor(log, base, timestamp).await? else { return Ok(None) };
         let start = log.log_start().offset();
-        let from = from.max(start);
-        let found = with_source(log, from, async |source| {
-            let mut next = first_as_new_as(source, timestamp, from).await?;
-            while let Some(batch) = next {
-                let bytes = batch_bytes(source, &batch).await?;
-                if let Some(found) = first_record(&bytes, timestamp, start)? {
-                    return Ok(Some(found));
+        // The search checks an entry of the file on its way, unless it begins later.
+        let (mut from, mut unchecked) = match floor {
+            Floor::Known(from) => (from.max(start), None),
+            Floor::Entry(entry) if entry.offset >= start => (entry.offset, Some(entry)),
+            Floor::Entry(_) => (base.max(start), None),
+        };
+        loop {
+            let search = async |source: &Source| {
+                let first = locate(source, from).await?;
+                if unchecked.is_some_and(|entry| !first.is_some_and(|it| is_named_by(&it, &entry)))
+                {
+                    return Ok(None);
                 }
-                // The header promised such a record. It lies before the log's start, or the batch
-                // is damaged.
-                next = locate(source, batch.last.plus(1)).await?;
+                first_record_from(source, first, timestamp, start).await.map(Some)
+            };
+            match with_source(log, from, search).await {
+                Ok(Some((Some(found), _))) => return Ok(found),
+                Ok(Some((None, _))) => distrust_time_index(log, base).await,
+                Ok(None) => return Ok(None),
+                // The index was wrong, and the caller looks once more.
+                Err(_) if find_without_index(log, base, from).await.is_some() => return Ok(None),
+                Err(error) => return Err(error),
             }
-            Ok(None)
-        });
-        match found.await {
-            // The index was wrong, and the caller looks once more.
-            Err(_) if find_without_index(log, base, from).await.is_some() => Ok(None),
-            found => Ok(found?.and_then(|(found, _)| found)),
+            (from, unchecked) = (base.max(start), None);
         }
     })
 }
 
-/// Returns an offset in the segment at `base` before which all records are older than `timestamp`.
+/// Returns the first record from the batch `next` on that is as new as `timestamp`, and not before
+/// `start`.
+async fn first_record_from(
+    source: &Source,
+    mut next: Option<Located>,
+    timestamp: TimestampMs,
+    start: Offset,
+) -> io::Result<Option<TimestampedOffset>> {
+    while let Some(first) = next
+        && let Some(batch) = first_as_new_as(source, timestamp, first).await?
+    {
+        let bytes = batch_bytes(source, &batch).await?;
+        if let Some(found) = first_record(&bytes, timestamp, start)? {
+            return Ok(Some(found));
+        }
+        // The header promised such a record. It lies before the log's start, or the batch is
+        // damaged.
+        next = locate(source, batch.last.plus(1)).await?;
+    }
+    Ok(None)
+}
+
+/// A place in a segment before which all records are older than a timestamp.
+enum Floor {
+    Known(Offset),
+    /// It is from the time index file, and may be wrong.
+    Entry(TimeEntry),
+}
+
 async fn time_index_floor(
     log: &Log,
     base: Offset,
     timestamp: TimestampMs,
-) -> Result<Option<Offset>, ReadError> {
-    let (waiting, entries) = {
+) -> Result<Option<Floor>, ReadError> {
+    let (waiting, entries, end) = {
         let state = log.0.state.borrow();
         let index = state.segments.binary_search_by_key(&base, |segment| segment.base);
         let Ok(index) = index else { return Ok(None) };
-        let time_index = &state.segments[index].time_index;
+        let (segment, end) = (&state.segments[index], state.segment_end(index));
         let older = |entry: &TimeEntry| entry.timestamp < timestamp;
-        (time_index.find_in_tail(older), state.segments[index].time_entries())
+        (segment.time_index.find_in_tail(older), segment.time_entries(), end)
     };
     if let Some(entry) = waiting {
-        return Ok(Some(entry.offset));
+        return Ok(Some(Floor::Known(entry.offset.plus(1).min(end.plus(-1)))));
     }
-    let found = with_source(log, base, async |source| {
-        older_than(&source.files.time_index, base, entries, timestamp).await
-    });
-    let Some((Some(entry), _)) = found.await? else { return Ok(Some(base)) };
-    if !is_of_segment(log, base, &entry).await {
-        let what = "a time index entry does not match the segment's batches";
-        distrust_indexes(log, base, FileKind::TimeIndex, what).await;
-        return Ok(Some(base));
+    let search = async |source: &Source| source.last_entry_older_than(entries, timestamp).await;
+    match with_source(log, base, search).await? {
+        Some((Some(entry), _)) if (base..end).contains(&entry.offset) => {
+            return Ok(Some(Floor::Entry(entry)));
+        }
+        Some((Some(_), _)) => distrust_time_index(log, base).await,
+        _ => {}
     }
-    Ok(Some(entry.offset))
+    Ok(Some(Floor::Known(base)))
+}
+
+async fn distrust_time_index(log: &Log, base: Offset) {
+    let what = "a time index entry does not match the segment's batches";
+    distrust_indexes(log, base, FileKind::TimeIndex, what).await;
 }
 
 /// Returns the largest timestamp from `start` on, which lies in the batch `first`. Only some
@@ -354,18 +392,24 @@ fn first_record(
     start: Offset,
 ) -> io::Result<Option<TimestampedOffset>> {
     let batch = BatchView::parse(bytes).map_err(damaged)?;
-    let mut records = RecordStream::new(&batch, DECOMPRESSED_BYTES_MAX).map_err(damaged)?;
-    while let Some(piece) = records.next_piece().map_err(damaged)? {
-        for record in piece {
+    let find = |records: Records<'_>| {
+        for record in records {
             let record = record.map_err(damaged)?;
             if record.timestamp >= timestamp && record.offset >= start {
-                let (offset, leader_epoch) = (record.offset, batch.leader_epoch());
-                return Ok(Some(TimestampedOffset {
-                    offset,
-                    timestamp: record.timestamp,
-                    leader_epoch,
-                }));
+                let (offset, timestamp) = (record.offset, record.timestamp);
+                let leader_epoch = batch.leader_epoch();
+                return Ok(Some(TimestampedOffset { offset, timestamp, leader_epoch }));
             }
+        }
+        Ok(None)
+    };
+    if batch.codec() == Ok(Codec::None) {
+        return find(batch.records_in(batch.payload()));
+    }
+    let mut records = RecordStream::new(&batch, DECOMPRESSED_BYTES_MAX).map_err(damaged)?;
+    while let Some(piece) = records.next_piece().map_err(damaged)? {
+        if let Some(found) = find(piece)? {
+            return Ok(Some(found));
         }
     }
     Ok(None)

@@ -15,9 +15,7 @@ use crate::log::Log;
 use crate::log::write::route::note_file_read;
 use crate::segment::span_reader::SpanReader;
 use crate::segment::walk::{BatchHeaders, ReadHeaders};
-use crate::segment::{
-    Expected, HeaderWindow, Located, OffsetEntry, Source, last_where, locate_with_preceding,
-};
+use crate::segment::{Expected, HeaderWindow, Located, OffsetEntry, Source, locate_with_preceding};
 
 /// A page this far after a span shows whether its reader follows somebody else's readahead.
 const PROBE_BYTES: u64 = 4 << 20;
@@ -93,10 +91,9 @@ pub(crate) async fn span_reader(log: &Log, wanted: SpanRequest) -> Result<SpanRe
     let any = |source: &Source, at, len| source.files.log.any_range(at, len).ok();
     let (range, expected, source) = take_span(log, wanted, any).await?;
     let (_, pages) = source.pages.expect("the source of a reader has them");
-    // Readahead that a scan or another program began would go on without a miss.
     let probe = (expected.end + PROBE_BYTES).min(source.buffered_from - 1);
-    if !pages.has_unchecked(probe..probe + 1) && !source.files.log.has_page(probe) {
-        pages.expect_readahead(expected.first.position);
+    if probe >= expected.end {
+        pages.look_ahead(&source.files.log, expected.first.position, probe);
     }
     // The rest is not in the file yet, so the reader has caught up and should find it in memory.
     if expected.end == source.buffered_from && source.buffered_from < source.len {
@@ -172,12 +169,18 @@ async fn find_span(
     if limit < least_end.max(first.position + first.len) {
         return Ok(Err(NoSpan::Short));
     }
-    // Only for the first span of a response, or a wide fetch would be read before it is sent.
-    if wanted.at_least_one && limit - first.position <= PROBE_BYTES {
-        source.approach(first.position..limit)?;
-    }
-    let (end, mut next_offset) =
-        span_end(log, source, &headers, &first, limit, wanted.until).await?;
+    // Most partitions of a wide fetch are read up to the log's end, which needs no search.
+    let is_all =
+        limit == source.len && source.end <= wanted.until && source.end == log.log_end().offset();
+    let (end, mut next_offset) = if is_all && first.last < source.end {
+        (limit, source.end)
+    } else {
+        // Only for the first span of a response, or a wide fetch would be read before it is sent.
+        if wanted.at_least_one && limit - first.position <= PROBE_BYTES {
+            source.approach(first.position..limit)?;
+        }
+        span_end(log, source, &headers, &first, limit, wanted.until).await?
+    };
     if end < least_end {
         return Ok(Err(NoSpan::Short));
     }
@@ -210,10 +213,7 @@ async fn span_end(
         |entry: &OffsetEntry| u64::from(entry.position) <= limit && entry.offset < until;
     let entry = match waiting_index_entry(log, source.base, is_within) {
         Some(entry) => Some(entry),
-        None => {
-            let (file, count) = (&source.files.offset_index, source.offset_entries);
-            last_where(file, source.base, count, is_within).await?
-        }
+        None => source.last_offset_entry(is_within).await?,
     };
     let (mut end, mut next_offset) = (first.position, first.base);
     if let Some(entry) = entry.filter(|entry| u64::from(entry.position) > first.position) {

@@ -70,11 +70,11 @@ pub(crate) async fn read_trusted(
     let range = first.position..first.position + checked.len as u64;
     let has_its_epoch =
         |batch: BatchView<'_>| batch.leader_epoch() == epoch_at(batch.last_offset());
-    if let Some((_, pages)) = &source.pages
+    if let Some((reactor, pages)) = &source.pages
         && pages.has_unchecked(range.clone())
         && batches(&bytes[..checked.len]).flatten().all(has_its_epoch)
     {
-        pages.note_checked(range);
+        pages.note_checked(reactor, range);
     }
     match damage {
         Some(what) if checked.len == 0 => Ok(Trusted::Damage(what.into())),

@@ -71,8 +71,7 @@ pub fn numa_node_of(root: &Root, directory: &Path) -> Option<usize> {
 }
 
 fn holding(root: &Root, path: &str) -> Vec<BlockDevice> {
-    let Ok(mount) = mounts::read(root, path) else { return Vec::new() };
-    let held = below(root, &mount.kernel_name(root).unwrap_or(mount.device));
+    let held = mounted(root, path).map(|name| below(root, name)).unwrap_or_default();
     all(root).into_iter().filter(|device| held.contains(&device.name)).collect()
 }
 
@@ -97,15 +96,22 @@ fn is_virtual(name: &str) -> bool {
     name.starts_with("vd") || name.starts_with("xvd")
 }
 
-/// The names of the devices under what is mounted, as in `/dev/mapper/data` or `/dev/nvme0n1p2`.
-fn below(root: &Root, mounted: &str) -> BTreeSet<String> {
-    let name = mounted.rsplit('/').next().unwrap_or(mounted);
-    let blocks = root.names("/sys/block");
+/// The name of the whole device whose file system holds `path`, which is mounted as
+/// `/dev/mapper/data` or `/dev/nvme0n1p2`, for example.
+pub(crate) fn mounted(root: &Root, path: &str) -> Option<String> {
+    let mount = mounts::read(root, path).ok()?;
+    let device = mount.kernel_name(root).unwrap_or(mount.device);
+    let (name, blocks) = (device.rsplit('/').next()?, root.names("/sys/block"));
     let is_mapped = |block: &&String| {
         root.setting(&format!("/sys/block/{block}/dm/name")).as_deref() == Ok(name)
     };
-    let mapped = blocks.iter().find(is_mapped);
-    let mut layer = vec![mapped.cloned().unwrap_or_else(|| whole(&blocks, name))];
+    let name = blocks.iter().find(is_mapped).cloned().unwrap_or_else(|| whole(&blocks, name));
+    blocks.contains(&name).then_some(name)
+}
+
+/// The names of a device and of those under it.
+fn below(root: &Root, device: String) -> BTreeSet<String> {
+    let (blocks, mut layer) = (root.names("/sys/block"), vec![device]);
     let mut found = BTreeSet::new();
     for _ in 0..LAYERS_MAX {
         let slaves = layer.iter().flat_map(|name| root.names(&format!("/sys/block/{name}/slaves")));

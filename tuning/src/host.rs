@@ -6,6 +6,7 @@ mod devices;
 mod interrupts;
 mod json;
 mod placement;
+mod steering;
 mod text;
 mod topology;
 
@@ -13,6 +14,7 @@ pub use cpus::{Core, Node};
 pub use devices::{Nic, Nvme};
 pub use interrupts::Interrupt;
 pub use placement::{InterruptPlace, Placement, ShardPlace};
+pub(crate) use steering::SendMap;
 pub use topology::{ShardPlan, Topology};
 
 use crate::cpu_set::CpuSet;

@@ -18,6 +18,7 @@ mod open_files;
 mod packet_steering;
 mod pipe_pages;
 mod queue_depth;
+mod readahead;
 mod socket_buffers;
 mod swappiness;
 mod systemd_unit;
@@ -44,6 +45,7 @@ pub const HOST_SETTINGS: &[HostSetting] = &[
     pipe_pages::SETTING,
     io_scheduler::SETTING,
     queue_depth::SETTING,
+    readahead::SETTING,
     io_completion::SETTING,
     write_cache::SETTING,
     file_system::SETTING,

@@ -66,9 +66,17 @@ impl Placement {
             siblings.into_iter().collect()
         };
         assert!(!host.allowed.is_empty(), "a process runs somewhere");
-        let interrupts = host.nics.iter().filter(|nic| nic.is_up);
-        let interrupts = interrupts.flat_map(|nic| places(host, nic, &interrupt_cpus)).collect();
-        Self { shards, interrupt_cpus, interrupts }
+        let mut placement = Self { shards, interrupt_cpus, interrupts: Vec::new() };
+        for nic in host.nics.iter().filter(|nic| nic.is_up) {
+            placement.interrupts.extend(places(nic, &placement.interrupt_cpus_of(host, nic)));
+        }
+        placement
+    }
+
+    /// The CPUs for the interrupts of a card: those on its own node, where that has some.
+    pub(crate) fn interrupt_cpus_of(&self, host: &Host, nic: &Nic) -> CpuSet {
+        let near = self.interrupt_cpus.and(&host.near(nic.node));
+        if near.is_empty() { self.interrupt_cpus.clone() } else { near }
     }
 
     /// The CPUs of the shards.
@@ -77,11 +85,9 @@ impl Placement {
     }
 }
 
-/// The interrupts of a card's queues, in turn on the CPUs for interrupts, on the card's own node where that has some.
-/// Both interrupts of a queue that has two (sending, receiving) go to one CPU.
-fn places(host: &Host, nic: &Nic, interrupt_cpus: &CpuSet) -> Vec<InterruptPlace> {
-    let near = interrupt_cpus.and(&host.near(nic.node));
-    let cpus = if near.is_empty() { interrupt_cpus } else { &near };
+/// The interrupts of a card's queues, in turn on `cpus`. Both interrupts of a queue that has two
+/// (sending, receiving) go to one CPU.
+fn places(nic: &Nic, cpus: &CpuSet) -> Vec<InterruptPlace> {
     let cpus: Vec<usize> = cpus.iter().collect();
     let place = |(position, interrupt): (usize, &super::Interrupt)| {
         let queue = interrupt.queue().unwrap_or(position);

@@ -8,5 +8,6 @@ mod golden;
 mod mount_options;
 mod odd;
 mod revert;
+mod steering;
 mod topology;
 mod tree;

@@ -311,12 +311,13 @@ pub(crate) fn server_use(measured: &Measured) -> ServerUse {
     let samples: Vec<Sample> =
         measured.snapshots.iter().filter_map(|snapshot| snapshot.server).collect();
     let rss_max = samples.iter().map(|sample| sample.rss_kib).max();
-    match (samples.as_slice(), rss_max) {
+    let used = match (samples.as_slice(), rss_max) {
         ([first, .., last], Some(rss_max)) => {
             ServerUse::between(first, last, acknowledged_in_window(measured), rss_max)
         }
         _ => ServerUse::default(),
-    }
+    };
+    ServerUse { written_once_share: measured.breakdown.written_once_share, ..used }
 }
 
 fn seconds(measured: &Measured) -> Vec<Second> {

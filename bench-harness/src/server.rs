@@ -1,6 +1,8 @@
 //! What a run costs the process that serves it, sampled from /proc beside the load, by this process
 //! or an agent.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ringlane_reactor::{Instant, Reactor};
@@ -24,6 +26,29 @@ pub struct Sample {
     pub disk_read_bytes: Option<u64>,
     /// How often its threads went to sleep of themselves since they started.
     pub voluntary_switches: Option<u64>,
+    /// The share of the time since the last look at its threads in which the busiest one ran.
+    pub busiest_thread: Option<f64>,
+}
+
+/// The CPU time of each thread of some processes at the last look, and when that was.
+#[derive(Default)]
+pub(crate) struct Threads(RefCell<Option<(Instant, BTreeMap<i32, Duration>)>>);
+
+impl Threads {
+    /// Returns [`Sample::busiest_thread`]. No request waits for a JVM's compiler.
+    fn look(&self, now: Instant, pids: &[u32]) -> Option<f64> {
+        let threads = pids.iter().filter_map(|&pid| process(pid)?.tasks().ok()).flatten();
+        let stats = threads.filter_map(|thread| thread.ok()?.stat().ok());
+        let serving = stats.filter(|stat| !stat.comm.contains("Compiler"));
+        self.busiest(now, serving.map(|stat| (stat.pid, CpuTime::of(&stat).total())).collect())
+    }
+
+    fn busiest(&self, now: Instant, times: BTreeMap<i32, Duration>) -> Option<f64> {
+        let (then, earlier) = self.0.replace(Some((now, times.clone())))?;
+        let used = |(id, time): (i32, Duration)| Some(time.saturating_sub(*earlier.get(&id)?));
+        let most = times.into_iter().filter_map(used).max()?;
+        (now > then).then(|| most.div_duration_f64(now - then).min(1.0))
+    }
 }
 
 impl Sample {
@@ -38,6 +63,7 @@ impl Sample {
             disk_write_bytes: io.map(|io| io.write_bytes),
             disk_read_bytes: io.map(|io| io.read_bytes),
             voluntary_switches: None,
+            busiest_thread: None,
         })
     }
 
@@ -48,10 +74,17 @@ impl Sample {
         Some(Self { voluntary_switches: Some(switches.sum()), ..Self::take(reactor, pid)? })
     }
 
-    /// The sum over several processes. `None` if one of them cannot be sampled.
-    pub(crate) fn take_sum(reactor: &Reactor, pids: &[u32], whole: bool) -> Option<Self> {
-        let take = if whole { Self::take_whole } else { Self::take };
-        Self::sum(&pids.iter().map(|&pid| take(reactor, pid)).collect::<Option<Vec<_>>>()?)
+    /// The sum over several processes, with the figures of their `threads` if those are given.
+    /// `None` if one of them cannot be sampled.
+    pub(crate) fn take_sum(
+        reactor: &Reactor,
+        pids: &[u32],
+        threads: Option<&Threads>,
+    ) -> Option<Self> {
+        let take = if threads.is_some() { Self::take_whole } else { Self::take };
+        let sum =
+            Self::sum(&pids.iter().map(|&pid| take(reactor, pid)).collect::<Option<Vec<_>>>()?)?;
+        Some(Self { busiest_thread: threads.and_then(|it| it.look(reactor.now(), pids)), ..sum })
     }
 
     /// The sum, at the time of the first. `None` without samples.
@@ -66,6 +99,10 @@ impl Sample {
             disk_write_bytes: samples.iter().map(|sample| sample.disk_write_bytes).sum(),
             disk_read_bytes: samples.iter().map(|sample| sample.disk_read_bytes).sum(),
             voluntary_switches: samples.iter().map(|sample| sample.voluntary_switches).sum(),
+            busiest_thread: samples
+                .iter()
+                .filter_map(|sample| sample.busiest_thread)
+                .reduce(f64::max),
         })
     }
 }
@@ -79,6 +116,10 @@ pub struct ServerUse {
     pub cpu_user_us_per_record: Option<f64>,
     /// CPU time over elapsed time: 1 is one core.
     pub cpu_cores: Option<f64>,
+    /// The same of its busiest thread, other than a JVM's compiler.
+    pub busiest_thread: Option<f64>,
+    /// The share of Ringlane's durable bytes that bypassed the journal, shortly before the end.
+    pub written_once_share: Option<f64>,
     /// The most memory seen, in MiB.
     pub rss_mib: Option<f64>,
     /// Bytes written to disk for each acknowledged record.
@@ -91,6 +132,13 @@ pub struct ServerUse {
 }
 
 impl ServerUse {
+    /// Returns how close a server that may run on so many `cpus` is to their limit. Their mean alone
+    /// would hide one hot shard, and shards that use only one SMT sibling of each core.
+    pub(crate) fn cpu_share(&self, cpus: Option<usize>) -> Option<f64> {
+        let mean = self.cpu_cores.zip(cpus).map(|(used, count)| used / count as f64);
+        Some(mean?.max(self.busiest_thread.unwrap_or(0.0)))
+    }
+
     /// Between two samples, in which `records` were acknowledged; `rss_kib_max` is the most seen between them.
     pub fn between(first: &Sample, last: &Sample, records: u64, rss_kib_max: u64) -> Self {
         let span = last.at - first.at;
@@ -104,6 +152,8 @@ impl ServerUse {
             cpu_us_per_record: per(micros(cpu)),
             cpu_user_us_per_record: per(micros(user)),
             cpu_cores: (!span.is_zero()).then(|| cpu.as_secs_f64() / span.as_secs_f64()),
+            busiest_thread: last.busiest_thread,
+            written_once_share: None,
             rss_mib: Some(rss_kib_max as f64 / 1024.0),
             disk_bytes_per_record: counted(first.disk_write_bytes, last.disk_write_bytes),
             disk_read_mib: last
@@ -123,6 +173,20 @@ mod tests {
     use super::*;
 
     #[test]
+    fn one_hot_shard_among_many_cpus_is_the_limit() {
+        let (threads, at) =
+            (Threads::default(), |seconds| Instant::default() + Duration::from_secs(seconds));
+        let times = |ms: [u64; 2]| BTreeMap::from_iter((1..).zip(ms.map(Duration::from_millis)));
+        assert_eq!(threads.busiest(at(1), times([9000, 0])), None);
+        let busiest_thread = threads.busiest(at(3), times([9100, 1500]));
+        let used = ServerUse { cpu_cores: Some(0.8), busiest_thread, ..ServerUse::default() };
+        assert_eq!(
+            [Some(96), Some(1), None].map(|cpus| used.cpu_share(cpus)),
+            [Some(0.75), Some(0.8), None]
+        );
+    }
+
+    #[test]
     fn costs_are_differences_by_record() {
         let sample = |seconds: u64, cpu_ms: u64, bytes: Option<u64>| Sample {
             at: Instant::from_nanos(seconds * 1_000_000_000),
@@ -134,6 +198,7 @@ mod tests {
             disk_write_bytes: bytes,
             disk_read_bytes: bytes.map(|bytes| bytes << 20),
             voluntary_switches: None,
+            busiest_thread: None,
         };
         let (first, last) = (sample(10, 100, Some(50)), sample(12, 600, Some(4050)));
         let used = ServerUse::between(&first, &last, 1000, 2048);

@@ -78,6 +78,8 @@ impl Collected {
             all.breakdown = Breakdown::join(&breakdowns, topics);
         }
         all.breakdown.conditions = parts.iter().find_map(|it| it.breakdown.conditions.clone());
+        all.breakdown.written_once_share =
+            parts.iter().find_map(|it| it.breakdown.written_once_share);
         all.breakdown.requests = parts.iter().map(|part| part.breakdown.requests).sum();
         for (snapshot, sample) in all.snapshots.iter_mut().zip(&self.samples) {
             snapshot.server = Some(*sample);

@@ -9,7 +9,7 @@ use ringlane_reactor::{Reactor, resolve};
 use crate::brokers::{
     HostCounters, accepts, listening_addresses, listening_pid, log_directories, pending_deletions,
 };
-use crate::server::Sample;
+use crate::server::{Sample, Threads};
 
 pub(super) struct WatchedBroker {
     /// The agent's own address decides between brokers that share the port.
@@ -23,6 +23,7 @@ pub(super) struct WatchedBroker {
     latest: Cell<Option<Sample>>,
     /// The sum over the processes that have ended.
     ended: Cell<Option<Sample>>,
+    threads: Threads,
 }
 
 impl WatchedBroker {
@@ -34,6 +35,7 @@ impl WatchedBroker {
             listeners: RefCell::default(),
             latest: Cell::default(),
             ended: Cell::default(),
+            threads: Threads::default(),
         }
     }
 
@@ -80,10 +82,12 @@ impl WatchedBroker {
 
     /// The figures of a broker that has ended stand still, and a new process adds to them.
     pub(super) async fn sample(&self, reactor: &Reactor, whole: bool) -> Result<Sample, String> {
-        let take = async || Sample::take_sum(reactor, &Vec::from_iter(self.pid.get()), whole);
+        let threads = whole.then_some(&self.threads);
+        let take = async || Sample::take_sum(reactor, &Vec::from_iter(self.pid.get()), threads);
         let mut running = take().await;
         if running.is_none() {
-            let last = self.latest.take().map(|last| Sample { rss_kib: 0, ..last });
+            let last =
+                self.latest.take().map(|last| Sample { rss_kib: 0, busiest_thread: None, ..last });
             self.ended.set(Sample::sum(&Vec::from_iter(self.ended.get().into_iter().chain(last))));
             self.pid.set(None);
             let bound =

@@ -3,6 +3,7 @@
 #![expect(clippy::disallowed_methods, reason = "processes are no business of a reactor")]
 
 mod affinity;
+mod bandwidth;
 mod cargo;
 mod cluster;
 mod commit;
@@ -38,6 +39,7 @@ use std::str::FromStr;
 use crate::workload::Durability;
 
 pub(crate) use affinity::{is_java, unpinned};
+pub(crate) use bandwidth::megabytes_per_s;
 pub(crate) use cluster::{NODE, PORTS};
 pub(crate) use commit::Commit;
 pub(crate) use data::{device_of, drive_of, file_system, has_data_in_memory, log_directories};

@@ -47,8 +47,10 @@ fn problems(title: &str, level: &Judged, colors: Colors) -> impl Iterator<Item =
 }
 
 fn usage(report: &Report) -> String {
-    let notes: String = report.usage_notes().into_iter().map(|note| note + "\n").collect();
-    format!("\n{}{notes}", columns(report.usage_table(), 2..7))
+    let lines = |notes: Vec<String>| String::from_iter(notes.into_iter().map(|note| note + "\n"));
+    let (usage, routes) =
+        (columns(report.usage_table(), 2..7), columns(report.route_table(), 3..6));
+    format!("\n{usage}{}\n{routes}{}", lines(report.usage_notes()), lines(report.route_notes()))
 }
 
 fn shapes(shapes: &[Shaped]) -> String {

@@ -118,8 +118,8 @@ impl Trial {
     /// The share of the records that a disturbance of this share of the time delays. Those that
     /// arrive while the broker catches up wait, too.
     fn with_backlog(&self, share: f64) -> f64 {
-        let used = self.result.server.cpu_cores.zip(self.broker_cpus);
-        let load = used.map_or(LOAD_MAX, |(cores, count)| (cores / count as f64).min(LOAD_MAX));
+        let used = self.result.server.cpu_share(self.broker_cpus);
+        let load = used.map_or(LOAD_MAX, |share| share.min(LOAD_MAX));
         (share / (1.0 - load)).min(1.0)
     }
 }

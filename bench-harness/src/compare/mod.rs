@@ -263,6 +263,7 @@ pub(crate) fn run(plan: &Plan, publish: &dyn Fn(&Report)) -> Result<Report, Stri
         watch::remove(&plan.running());
         runner.delete_kept_topics();
         report.settling = runner.settling();
+        report.drive_megabytes_per_s = runner.drive_megabytes_per_s;
         report.finish(stopped);
         Ok(report)
     });

@@ -126,8 +126,12 @@ fn of_warm_up(
 /// The further obstacles to a verdict on a figure in `unit`.
 fn of_unit(unit: &str, sides: &[RunResult], circumstances: &Circumstances) -> Vec<Obstacle> {
     let saturated = |(at, side): (usize, &RunResult)| {
-        let share = side.server.cpu_cores? / circumstances.broker_cpus? as f64;
-        let reason = format!("{} used {:.0} % of its CPUs", side.target, share * 100.0);
+        let share = side.server.cpu_share(circumstances.broker_cpus)?;
+        let (target, percent) = (&side.target, share * 100.0);
+        let reason = match side.server.busiest_thread == Some(share) {
+            true => format!("the busiest thread of {target} used {percent:.0} % of a CPU"),
+            false => format!("{target} used {percent:.0} % of its CPUs"),
+        };
         (share > SATURATED_SHARE).then_some(Obstacle { reason, effect: Effect::Handicap(at) })
     };
     let void = |reason: &str| vec![Obstacle { reason: reason.into(), effect: Effect::Void }];

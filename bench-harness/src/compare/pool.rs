@@ -98,6 +98,8 @@ fn server(runs: &[Run]) -> ServerUse {
         cpu_us_per_record: median(|used| used.cpu_us_per_record),
         cpu_user_us_per_record: median(|used| used.cpu_user_us_per_record),
         cpu_cores: median(|used| used.cpu_cores),
+        busiest_thread: median(|used| used.busiest_thread),
+        written_once_share: median(|used| used.written_once_share),
         rss_mib: median(|used| used.rss_mib),
         disk_bytes_per_record: median(|used| used.disk_bytes_per_record),
         disk_read_mib: median(|used| used.disk_read_mib),

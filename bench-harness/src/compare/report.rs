@@ -45,6 +45,8 @@ pub(crate) struct Report {
     pub(crate) java_producer: Vec<JavaCheck>,
     /// The waits for the drives between the trials.
     pub(crate) settling: Settling,
+    /// What the drives of the brokers that the comparison started wrote while they were idle.
+    pub(crate) drive_megabytes_per_s: Option<f64>,
     /// What else a reader must know, each with a name.
     pub(crate) setup: Vec<(String, String)>,
     /// What each broker ran on, in words.
@@ -170,6 +172,35 @@ impl Report {
         rows
     }
 
+    /// How records reached the drives: a header, and a row for each side of each load.
+    pub(crate) fn route_table(&self) -> Vec<[String; 6]> {
+        let header = ["load", "broker", "route", "drive MB/s", "for a byte", "of its bandwidth"];
+        let mut rows = vec![header.map(str::to_owned)];
+        for (mut title, level) in self.loads() {
+            for (usage, side) in level.usage.iter().zip(&level.sides) {
+                let proven = self.proven_megabytes_per_s(&side.target);
+                let bandwidth = self.drive_megabytes_per_s.map(|measured| measured.max(proven));
+                rows.push(usage.route_row(std::mem::take(&mut title), side, bandwidth));
+            }
+        }
+        rows
+    }
+
+    /// What explains that table.
+    pub(crate) fn route_notes(&self) -> Vec<String> {
+        let routes = "the journal writes each byte twice. The figures are what the drives wrote \
+             for all processes, and that for each byte of a replica";
+        let bandwidth = match self.drive_megabytes_per_s {
+            Some(rate) => format!(
+                "the drives wrote {rate:.0} MB/s before the first trial. That or the most of any \
+                 load counts as their bandwidth"
+            ),
+            None => "the bandwidth is known only for drives of brokers that the comparison starts"
+                .to_owned(),
+        };
+        vec![routes.to_owned(), bandwidth]
+    }
+
     /// What the producers sent and what the JVMs did: a header, and a row for each side of each
     /// load.
     pub(crate) fn request_table(&self) -> Vec<[String; 7]> {
@@ -203,6 +234,11 @@ impl Report {
             notes.extend(own.map(|note| format!("{title}: {note}")));
         }
         notes.extend(self.settling.sentence().into_iter().chain(self.stalls()));
+        notes.push(
+            "the broker's CPU is the share of its CPUs that it used, or that of one CPU which its \
+             busiest thread used, whichever is higher"
+                .into(),
+        );
         notes.push(
             "the drive column is the share of time in which the drive was busy with requests of \
              any process. A drive with deep queues can still do more at 100 %. The network column \

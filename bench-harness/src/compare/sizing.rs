@@ -119,7 +119,7 @@ pub(super) fn probe(
             return Err(format!("{}: {why}", series.broker.name));
         }
         let cpus = runner.plan.broker_cpus().or(host.cpus);
-        let share = result.server.cpu_cores.zip(cpus).map(|(used, cpus)| used / cpus as f64);
+        let share = result.server.cpu_share(cpus);
         probed.rate_per_s = probed.rate_per_s.min(result.rates.acknowledged_per_s);
         probed.cpu_share = probed.cpu_share.into_iter().chain(share).reduce(f64::max);
     }

@@ -57,6 +57,7 @@ pub(crate) fn summary(report: &Report) -> String {
         problems(levels, &mut text);
     }
     section("Bottlenecks", &report.usage_table(), &report.usage_notes(), &mut text);
+    section("Routes to the drive", &report.route_table(), &report.route_notes(), &mut text);
     section("Requests and JVMs", &report.request_table(), &report.request_notes(), &mut text);
     if let noise @ [_, _, ..] = report.noise_table().as_slice() {
         section("Noise", noise, &report.noise_notes(), &mut text);

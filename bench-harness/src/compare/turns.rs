@@ -188,6 +188,8 @@ pub(super) struct Runner<'a> {
     pub(super) contenders: &'a [Contender],
     /// Gets the results so far.
     publish: &'a dyn Fn(&Report),
+    /// The bandwidth of the drives, if they are ours to write to.
+    pub(super) drive_megabytes_per_s: Option<f64>,
     settler: RefCell<Settler>,
     keeper: RefCell<Keeper>,
     /// Set once the host has also disturbed a repeat. Further repeats would fare no better.
@@ -210,12 +212,14 @@ impl<'a> Runner<'a> {
         let mut pids = contenders.iter().flat_map(|broker| broker.pids.iter().copied());
         let drives = if pids.all(has_data_in_memory) { &[] } else { plan.data_directories() };
         let settler = RefCell::new(Settler::new(drives)?);
+        let drive_megabytes_per_s = crate::brokers::megabytes_per_s(drives);
         let keeper = RefCell::new(Keeper::new(plan.data_directories(), contenders));
         Ok(Self {
             plan,
             host,
             contenders,
             publish,
+            drive_megabytes_per_s,
             settler,
             keeper,
             is_host_noisy,

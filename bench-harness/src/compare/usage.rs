@@ -15,6 +15,9 @@ const WRITTEN_SHARE_MIN: f64 = 0.9;
 /// Any drive is taken to sustain a fixed rate of so many MB/s.
 const DRIVE_MEGABYTES_PER_S_MIN: f64 = 10.0;
 
+/// A route that took less than this share of the bytes is not named.
+const ONE_ROUTE_TOLERANCE: f64 = 0.05;
+
 /// An acknowledgement that takes this long has met a stall.
 pub(super) const STALL_US: f64 = 100_000.0;
 
@@ -27,6 +30,8 @@ pub(crate) struct Usage {
     /// Of all brokers of the side together.
     pub(super) broker_cpus: Option<usize>,
     pub(super) broker_cpu_share: Option<f64>,
+    /// How its records reached the drive.
+    route: Option<String>,
     drive_busy_share: Option<f64>,
     pub(super) drive_megabytes_per_s: Option<f64>,
     /// Of the busiest interface of a broker's host, in its busier direction.
@@ -46,14 +51,14 @@ impl Usage {
             let known: Vec<f64> = hosts.iter().filter_map(pick).collect();
             (!known.is_empty()).then(|| known.iter().sum::<f64>() / known.len() as f64)
         };
-        let cores = side.server.cpu_cores.zip(broker_cpus);
         let jvms = Vec::from_iter(hosts.iter().filter_map(|load| load.jvm));
         Self {
             broker_cpus,
             jvm: JvmLoad::sum(&jvms, jvms.len()),
             target: side.target.clone(),
             megabytes_per_s: side.rates.acknowledged_per_s * side.record_megabytes(),
-            broker_cpu_share: cores.map(|(used, count)| used / count as f64),
+            broker_cpu_share: side.server.cpu_share(broker_cpus),
+            route: route(side),
             drive_busy_share: mean(|load| load.drive_share),
             drive_megabytes_per_s: mean(|load| Some(load.written_bytes_per_s? / 1e6)),
             network_megabytes_per_s: mean(|load| Some(load.network_bytes_per_s? / 1e6)),
@@ -76,6 +81,25 @@ impl Usage {
         }
         let (name, rate) = (self.target.clone() + side.mark(), self.megabytes_per_s);
         [load, name, format!("{rate:.1}"), cpu, drive, network, generator, self.bottleneck()]
+    }
+
+    /// Its cells in the table of routes. `bandwidth` is that of its drives, in MB/s.
+    pub(super) fn route_row(
+        &self,
+        load: String,
+        side: &RunResult,
+        bandwidth: Option<f64>,
+    ) -> [String; 6] {
+        let written = self.drive_megabytes_per_s;
+        let needed = self.needed_megabytes_per_s(side).filter(|needed| *needed > 0.0);
+        let [route, rate, factor, share] = [
+            self.route.clone(),
+            written.map(|rate| format!("{rate:.1}")),
+            written.zip(needed).map(|(rate, needed)| format!("{:.2}", rate / needed)),
+            written.zip(bandwidth).map(|(rate, most)| format!("{:.0} %", 100.0 * rate / most)),
+        ]
+        .map(|cell| cell.unwrap_or_else(|| "–".into()));
+        [load, self.target.clone(), route, rate, factor, share]
     }
 
     /// Its cells in the table of requests and JVMs.
@@ -143,6 +167,39 @@ impl Usage {
             }),
         }
     }
+}
+
+fn route(side: &RunResult) -> Option<String> {
+    Some(match (side.durability.as_str(), &side.driver) {
+        ("page-cache", _) => "page cache".into(),
+        ("disk", None) => "synced segments".into(),
+        ("disk", Some(_)) => match side.server.written_once_share? {
+            ..ONE_ROUTE_TOLERANCE => "journal".into(),
+            share if share > 1.0 - ONE_ROUTE_TOLERANCE => "written once".into(),
+            share => format!("journal, {:.0} % once", share * 100.0),
+        },
+        _ => return None,
+    })
+}
+
+#[test]
+fn the_route_and_the_share_of_the_bandwidth_are_named() {
+    use crate::validity::tests::{result_of, sound};
+
+    let cells = |durability: &str, driver: Option<&str>, written_once_share| {
+        let (durability, driver) = (durability.into(), driver.map(String::from));
+        let mut side = RunResult { durability, driver, ..result_of(&sound()) };
+        (side.rates.acknowledged_per_s, side.server.written_once_share) = (1e5, written_once_share);
+        let host = HostLoad { written_bytes_per_s: Some(2.048e8), ..HostLoad::default() };
+        Usage::of(&side, None, &[host]).route_row(String::new(), &side, Some(800.0))[2..].join("; ")
+    };
+    assert_eq!(cells("page-cache", None, None), "page cache; 204.8; 2.00; 26 %");
+    assert!(cells("disk", None, None).starts_with("synced segments;"));
+    let routes = [(0.01, "journal;"), (0.4, "journal, 40 % once;"), (0.98, "written once;")];
+    for (share, route) in routes {
+        assert!(cells("disk", Some("io_uring"), Some(share)).starts_with(route), "{share}");
+    }
+    assert!(cells("disk", Some("io_uring"), None).starts_with("–;"));
 }
 
 #[test]

@@ -127,6 +127,7 @@ pub struct Breakdown {
     /// An agent of release 0.8.0 sends neither this nor the next.
     pub(crate) conditions: Option<Conditions>,
     pub(crate) requests: Option<Requests>,
+    pub(crate) written_once_share: Option<f64>,
 }
 
 impl Breakdown {

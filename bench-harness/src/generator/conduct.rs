@@ -14,6 +14,7 @@ use super::completion::{Completion, Ending, Totals};
 use super::drain::Drain;
 use super::plan::{SharedTimes, Times};
 use super::remote::Remote;
+use super::route::RouteInquiry;
 use super::setup::{Prepared, prepare};
 use super::shard_job::ShardJob;
 use super::steady_state::{Gauge, Reading, SteadyState};
@@ -25,7 +26,7 @@ use crate::brokers::{Window, drop_from_page_cache};
 use crate::percentiles::{Latencies, interval_length, micros};
 use crate::proc::HostCpu;
 use crate::pulse::Pulse;
-use crate::server::Sample;
+use crate::server::{Sample, Threads};
 use crate::verify::Faults;
 
 /// From the last shard's readiness to the first record.
@@ -144,6 +145,7 @@ async fn measure(
         let _ = watcher.send(window);
     }
     let sampler = Sampler::start(job, reactor, watch.times.clone(), board.clone());
+    let route = prepared.ask_for_route(times.window_end);
     if let Some((steady, gauge)) = steady.as_ref().filter(|_| step.is_continue()) {
         step = watch.extend_window(job, reactor, steady, gauge).await;
     }
@@ -172,6 +174,7 @@ async fn measure(
     ends.iter_mut().for_each(|end| streams.append(std::mem::take(&mut end.streams)));
     let mut measured = gather(watch.intervals, ends, snapshots);
     measured.breakdown.conditions = Some(prepared.conditions.clone());
+    measured.breakdown.written_once_share = route.and_then(RouteInquiry::written_once_share);
     match watch.remote.filter(|_| job.role.is_some()) {
         // Other generators have the rest of each stream, so the coordinator verifies.
         Some(remote) => remote.set_streams(streams),
@@ -473,6 +476,7 @@ fn clock_offset_ms(now: impl Fn() -> Instant, wall_clock_ms: impl Fn() -> i64) -
 struct Sampler {
     reactor: Reactor,
     server_pids: Vec<u32>,
+    threads: Threads,
     board: Rc<RefCell<Vec<Counts>>>,
     snapshots: Rc<RefCell<Vec<Snapshot>>>,
     times: SharedTimes,
@@ -489,6 +493,7 @@ impl Sampler {
         let sampler = Rc::new(Self {
             reactor: reactor.clone(),
             server_pids: job.server_pids.clone(),
+            threads: Threads::default(),
             board,
             snapshots: Rc::default(),
             times,
@@ -520,7 +525,8 @@ impl Sampler {
     async fn take(&self, whole: bool) {
         let at = self.reactor.now();
         let counts = Counts::sum(&*self.board.borrow());
-        let server = Sample::take_sum(&self.reactor, &self.server_pids, whole);
+        let server =
+            Sample::take_sum(&self.reactor, &self.server_pids, whole.then_some(&self.threads));
         let snapshot = Snapshot {
             at,
             counts,

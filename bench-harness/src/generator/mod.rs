@@ -15,6 +15,7 @@ mod plan;
 mod read;
 mod remote;
 mod requests;
+mod route;
 mod send;
 mod setup;
 mod shard_job;

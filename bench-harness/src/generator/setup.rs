@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ringlane_client::groups::GroupOffset;
 use ringlane_client::{Admin, Client, ConfigEntry, ConfigResource, Error, NewTopic, Position};
-use ringlane_reactor::Reactor;
+use ringlane_reactor::{Instant, Reactor};
 use ringlane_wire::ApiKey;
 
 use super::addresses;
@@ -13,6 +13,7 @@ use super::breakdown::Layout;
 use super::clean_up::{delete_groups, delete_topics, refusal_to_delete};
 use super::kept::KeptTopics;
 use super::plan::Run;
+use super::route::RouteInquiry;
 use super::shard_job::ShardJob;
 use super::survey::{Target, survey};
 use crate::conditions::Conditions;
@@ -387,6 +388,12 @@ impl Prepared {
             }
         }
         Ok(())
+    }
+
+    /// `None` unless the target is Ringlane, and syncs.
+    pub(super) fn ask_for_route(&self, end: Instant) -> Option<RouteInquiry> {
+        let has_journal = self.driver.is_some() && self.durability == Some(Durability::Disk);
+        has_journal.then(|| RouteInquiry::before(end, &self.client))
     }
 
     /// Records that retention has deleted; none where the target does not tell.

@@ -310,7 +310,9 @@ fn bottlenecks(report: &Report) -> String {
     let flat_out = report.defaults.flat_out.as_ref().map(|level| {
         format!("<p>The consumers at the maximum rate:</p>\n{}", reading::charts(&level.sides))
     });
-    format!("<section>\n<h2>Bottlenecks</h2>\n{table}{}</section>\n", flat_out.unwrap_or_default())
+    let routes = shapes::table_with_notes(&report.route_table(), &report.route_notes());
+    let charts = flat_out.unwrap_or_default();
+    format!("<section>\n<h2>Bottlenecks</h2>\n{table}{routes}{charts}</section>\n")
 }
 
 /// What the producers sent, and what the JVMs did.

@@ -99,7 +99,7 @@ async fn run(
     consumers: Vec<ShareConsumer>,
 ) -> Result<Pass, Error> {
     let reactor = client.reactor();
-    let before = Sample::take_sum(reactor, pids, false);
+    let before = Sample::take_sum(reactor, pids, None);
     let progress = Rc::new(Progress::new(reactor, load));
     let spawn = |consumer| reactor.spawn(Queue::Client, progress.clone().consume(consumer));
     let members: Vec<_> = consumers.into_iter().map(spawn).collect();
@@ -107,7 +107,7 @@ async fn run(
         produce(client, topic, load, progress.began).await?;
     }
     progress.end().await;
-    let after = Sample::take_sum(reactor, pids, false);
+    let after = Sample::take_sum(reactor, pids, None);
     for member in members {
         member.await?;
     }

@@ -247,8 +247,16 @@ fn what_was_to_happen_with_old_records_must_have_happened() {
     let sample = |mib: u64| {
         let (cpu, at) = (Default::default(), Instant::default());
         let disk_read_bytes = Some(mib << 20);
-        let (disk_write_bytes, voluntary_switches) = (None, None);
-        Sample { at, cpu, rss_kib: 0, disk_write_bytes, disk_read_bytes, voluntary_switches }
+        let (disk_write_bytes, voluntary_switches, busiest_thread) = (None, None, None);
+        Sample {
+            at,
+            cpu,
+            rss_kib: 0,
+            disk_write_bytes,
+            disk_read_bytes,
+            voluntary_switches,
+            busiest_thread,
+        }
     };
     let judged = |read_mib: u64, deleted: u64| {
         let mut measured = sound();

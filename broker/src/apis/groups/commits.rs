@@ -1,9 +1,11 @@
 //! What OffsetCommit and TxnOffsetCommit share: each partition is validated by itself, and the
 //! valid ones go to the coordinator together.
 
+use std::sync::Arc;
+
 use ringlane_acl::{Operation, Resource};
 use ringlane_batch::{PartitionIndex, TopicId};
-use ringlane_controller::ClusterImage;
+use ringlane_controller::{ClusterImage, Topic};
 use ringlane_coordinator::group::{CommitPartition, CommitRequest, Effects, Groups, Response};
 use ringlane_wire::{ErrorCode, Uuid};
 
@@ -11,11 +13,16 @@ use super::resolved::{Mismatch, Resolved};
 use crate::apis::{Request, groups};
 use crate::coordinator::Coordinator;
 
+/// The offsets that a request has for one topic.
+pub(super) struct TopicCommits<'a, I> {
+    pub(super) name: &'a str,
+    /// Replaces the name in the versions that have it.
+    pub(super) id: Option<Uuid>,
+    pub(super) commits: I,
+}
+
 /// One offset of a request.
 pub(super) struct Commit<'a> {
-    pub(super) topic: &'a str,
-    /// Replaces the name in the versions that have it.
-    pub(super) topic_id: Option<Uuid>,
     pub(super) partition: i32,
     pub(super) offset: i64,
     pub(super) leader_epoch: i32,
@@ -29,22 +36,34 @@ pub(super) struct Valid {
     pub(super) topics: Topics,
 }
 
-/// The topic of each valid commit, with the error that it gets if that topic has been deleted.
+/// The topics of the valid commits, in their order.
 #[derive(Default)]
-pub(super) struct Topics(Vec<(Resolved, ErrorCode)>);
+pub(super) struct Topics(Vec<ValidTopic>);
+
+struct ValidTopic {
+    name: Arc<str>,
+    resolved: Resolved,
+    /// What its commits get if it has been deleted.
+    unknown: ErrorCode,
+    commit_count: usize,
+}
 
 /// Passes the valid commits to `store`. Returns an error code for each commit, in order.
 /// An error in `authorized` concerns the whole request, and so every commit.
-pub(super) async fn validate_and_store<'a>(
+pub(super) async fn validate_and_store<'a, I: ExactSizeIterator<Item = Commit<'a>>>(
     request: &Request,
     authorized: Result<(), ErrorCode>,
-    commits: impl Iterator<Item = Commit<'a>>,
+    topics: impl Iterator<Item = TopicCommits<'a, I>>,
     store: impl AsyncFnOnce(Valid) -> Result<Vec<ErrorCode>, ErrorCode>,
 ) -> Vec<ErrorCode> {
     let (image, mut valid) = (request.shard.image.current(), Valid::default());
-    let validated =
-        commits.map(|commit| authorized.and_then(|()| valid.add(request, &image, &commit)));
-    let errors: Vec<_> = validated.map(Result::err).collect();
+    let mut errors = Vec::new();
+    for TopicCommits { name, id, commits } in topics.filter(|topic| topic.commits.len() > 0) {
+        match authorized.and_then(|()| resolve(request, &image, name, id)) {
+            Ok((topic, unknown)) => valid.add((&image, topic), unknown, commits, &mut errors),
+            Err(error_code) => errors.extend(commits.map(|_| Some(error_code))),
+        }
+    }
     let count = valid.partitions.len();
     let stored = if count == 0 { Ok(Vec::new()) } else { store(valid).await };
     merge(errors, stored.unwrap_or_else(|error_code| vec![error_code; count]))
@@ -57,33 +76,52 @@ fn merge(errors: Vec<Option<ErrorCode>>, codes: Vec<ErrorCode>) -> Vec<ErrorCode
     merged.map(|code| code.unwrap_or(ErrorCode::UNKNOWN_SERVER_ERROR)).collect()
 }
 
+/// Returns the topic, and the error that says that it is unknown.
+fn resolve<'a>(
+    request: &Request,
+    image: &'a ClusterImage,
+    name: &str,
+    id: Option<Uuid>,
+) -> Result<(&'a Topic, ErrorCode), ErrorCode> {
+    let (name, unknown) = match id {
+        Some(id) => {
+            let topic = image.topic_by_id(TopicId(id.0)).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)?;
+            (topic.name.as_str(), ErrorCode::UNKNOWN_TOPIC_ID)
+        }
+        None => (name, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
+    };
+    request.require(Operation::Read, Resource::topic(name))?;
+    Ok((image.topic(name).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?, unknown))
+}
+
 impl Valid {
-    fn add(
+    /// Takes the commits of the partitions that exist, and adds an entry to `errors` for each commit.
+    fn add<'a>(
         &mut self,
-        request: &Request,
-        image: &ClusterImage,
-        commit: &Commit<'_>,
-    ) -> Result<(), ErrorCode> {
-        let (name, unknown) = match commit.topic_id {
-            Some(id) => {
-                let topic = image.topic_by_id(TopicId(id.0)).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)?;
-                (topic.name.as_str(), ErrorCode::UNKNOWN_TOPIC_ID)
+        (image, topic): (&ClusterImage, &Topic),
+        unknown: ErrorCode,
+        commits: impl ExactSizeIterator<Item = Commit<'a>>,
+        errors: &mut Vec<Option<ErrorCode>>,
+    ) {
+        let (name, before) = (Arc::<str>::from(topic.name.as_str()), self.partitions.len());
+        self.partitions.reserve(commits.len());
+        errors.extend(commits.map(|commit| {
+            if topic.partition(PartitionIndex(commit.partition)).is_none() {
+                return Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
             }
-            None => (commit.topic, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
-        };
-        request.require(Operation::Read, Resource::topic(name))?;
-        let index = PartitionIndex(commit.partition);
-        let topic = image.topic(name).filter(|topic| topic.partition(index).is_some());
-        let topic = topic.ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
-        self.topics.0.push((Resolved::new(image, topic), unknown));
-        self.partitions.push(CommitPartition {
-            topic: name.to_owned(),
-            partition: commit.partition,
-            offset: commit.offset,
-            leader_epoch: (commit.leader_epoch >= 0).then_some(commit.leader_epoch),
-            metadata: commit.metadata.map(str::to_owned),
-        });
-        Ok(())
+            self.partitions.push(CommitPartition {
+                topic: name.clone(),
+                partition: commit.partition,
+                offset: commit.offset,
+                leader_epoch: (commit.leader_epoch >= 0).then_some(commit.leader_epoch),
+                metadata: commit.metadata.map(str::to_owned),
+            });
+            None
+        }));
+        if let commit_count @ 1.. = self.partitions.len() - before {
+            let resolved = Resolved::new(image, topic);
+            self.topics.0.push(ValidTopic { name, resolved, unknown, commit_count });
+        }
     }
 }
 
@@ -100,15 +138,18 @@ impl Topics {
         commit: &mut CommitRequest,
     ) -> Result<Vec<Option<ErrorCode>>, ErrorCode> {
         let check = |groups: &mut Groups, _| {
-            let errors =
-                self.0.iter().zip(&commit.partitions).map(|((topic, unknown), commit)| match topic
-                    .mismatch(&commit.topic, groups)
-                {
-                    None => Ok(None),
-                    Some(Mismatch::Deleted) => Ok(Some(*unknown)),
-                    Some(Mismatch::NotYetKnown) => Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS),
-                });
-            (errors.collect::<Result<Vec<_>, _>>(), Effects::default())
+            let mut errors = Vec::with_capacity(commit.partitions.len());
+            for topic in &self.0 {
+                let error = match topic.resolved.mismatch(&topic.name, groups) {
+                    None => None,
+                    Some(Mismatch::Deleted) => Some(topic.unknown),
+                    Some(Mismatch::NotYetKnown) => {
+                        return (Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS), Effects::default());
+                    }
+                };
+                errors.resize(errors.len() + topic.commit_count, error);
+            }
+            (Ok(errors), Effects::default())
         };
         let errors = coordinator.with(check)??;
         let mut is_kept = errors.iter().map(Option::is_none);
@@ -132,10 +173,9 @@ pub(super) fn codes(
     response: Option<Response>,
 ) -> Result<Vec<ErrorCode>, ErrorCode> {
     match response.ok_or(ErrorCode::NOT_COORDINATOR)? {
-        Response::Commit(_, Ok(outcomes)) => Ok(merge(
-            deleted,
-            outcomes.iter().map(|outcome| groups::code_of(outcome.error)).collect(),
-        )),
+        Response::Commit(_, Ok(outcomes)) => {
+            Ok(merge(deleted, outcomes.into_iter().map(groups::code_of).collect()))
+        }
         Response::Commit(_, Err(error)) => Err(groups::code(error)),
         _ => Err(ErrorCode::UNKNOWN_SERVER_ERROR),
     }

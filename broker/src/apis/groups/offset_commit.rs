@@ -10,7 +10,7 @@ use ringlane_wire::messages::offset_commit::{
     OffsetCommitResponseTopic,
 };
 
-use super::commits::{Commit, Valid, codes, validate_and_store, validate_member};
+use super::commits::{Commit, TopicCommits, Valid, codes, validate_and_store, validate_member};
 use crate::apis::{Handled, Request, coordinators, groups};
 use crate::coordinator::Coordinator;
 use crate::shard::Shard;
@@ -46,16 +46,16 @@ pub(crate) async fn handle(request: Request) -> Handled {
 fn commits<'a>(
     message: &'a OffsetCommitRequest<'_>,
     version: i16,
-) -> impl Iterator<Item = Commit<'a>> {
-    message.topics.iter().flat_map(move |topic| {
-        topic.partitions.iter().map(move |partition| Commit {
-            topic: topic.name,
-            topic_id: (version >= TOPIC_IDS_FROM).then_some(topic.topic_id),
+) -> impl Iterator<Item = TopicCommits<'a, impl ExactSizeIterator<Item = Commit<'a>>>> {
+    message.topics.iter().map(move |topic| TopicCommits {
+        name: topic.name,
+        id: (version >= TOPIC_IDS_FROM).then_some(topic.topic_id),
+        commits: topic.partitions.iter().map(|partition| Commit {
             partition: partition.partition_index,
             offset: partition.committed_offset,
             leader_epoch: partition.committed_leader_epoch,
             metadata: partition.committed_metadata,
-        })
+        }),
     })
 }
 

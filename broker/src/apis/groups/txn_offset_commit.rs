@@ -11,7 +11,9 @@ use ringlane_wire::messages::txn_offset_commit::{
     TxnOffsetCommitResponseTopic,
 };
 
-use super::commits::{Commit, Topics, Valid, codes, validate_and_store, validate_member};
+use super::commits::{
+    Commit, TopicCommits, Topics, Valid, codes, validate_and_store, validate_member,
+};
 use crate::apis::transactions::join_transaction::{Joining, join};
 use crate::apis::{Handled, Request, coordinators, error_versions, groups, transactions};
 use crate::coordinator::{Coordinator, OFFSETS_TOPIC};
@@ -50,16 +52,16 @@ pub(crate) async fn handle(request: Request) -> Handled {
 fn commits<'a>(
     message: &'a TxnOffsetCommitRequest<'_>,
     version: i16,
-) -> impl Iterator<Item = Commit<'a>> {
-    message.topics.iter().flat_map(move |topic| {
-        topic.partitions.iter().map(move |partition| Commit {
-            topic: topic.name,
-            topic_id: (version >= TOPIC_IDS_FROM).then_some(topic.topic_id),
+) -> impl Iterator<Item = TopicCommits<'a, impl ExactSizeIterator<Item = Commit<'a>>>> {
+    message.topics.iter().map(move |topic| TopicCommits {
+        name: topic.name,
+        id: (version >= TOPIC_IDS_FROM).then_some(topic.topic_id),
+        commits: topic.partitions.iter().map(|partition| Commit {
             partition: partition.partition_index,
             offset: partition.committed_offset,
             leader_epoch: partition.committed_leader_epoch,
             metadata: partition.committed_metadata,
-        })
+        }),
     })
 }
 

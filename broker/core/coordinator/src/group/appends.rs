@@ -2,17 +2,17 @@
 //! Reports may come in any order; they take effect in the order of the log, so that what is visible
 //! is always what a replay would build.
 
-use ringlane_batch::{Offset, TopicId};
+use ringlane_batch::Offset;
 
 use super::classic::{ClassicGroup, OnPersisted, Persist, Turn};
 use super::coordinator::Groups;
-use super::effects::{Append, AppendId, CommitOutcome, Effects, Response};
+use super::effects::{Append, AppendId, Effects, Response};
 use super::error::{AppendError, GroupError};
 use super::events;
 use super::metadata::GroupType;
-use super::offsets::{Removal, StoredOffset};
+use super::offsets::{Removal, TopicCommit};
 use super::origins::OriginChanges;
-use super::records::{CommittedOffset, GroupRecord, Record};
+use super::records::{GroupRecord, Record};
 use super::request::{Now, RequestToken};
 use super::transactions::Producer;
 
@@ -49,8 +49,8 @@ pub(super) struct Commit {
     /// Whose transaction they belong to, if they do to one.
     pub(super) producer: Option<Producer>,
     /// In the order of their records.
-    pub(super) offsets: Vec<(String, i32, CommittedOffset, Option<TopicId>)>,
-    pub(super) outcomes: Vec<CommitOutcome>,
+    pub(super) offsets: Vec<TopicCommit>,
+    pub(super) outcomes: Vec<Option<GroupError>>,
 }
 
 impl InFlight {
@@ -249,12 +249,8 @@ impl Groups {
     ) -> Response {
         let Commit { token, producer, offsets, outcomes } = commit;
         let entry = self.entries.get_mut(group_id).expect("a pending commit keeps its group");
-        for (topic, partition, committed, topic_id) in offsets {
-            entry.offsets.finish_commit(&topic, partition);
-            if let Ok(at) = stored {
-                let offset = StoredOffset { committed, topic_id, at };
-                entry.offsets.insert(topic, partition, offset, producer);
-            }
+        for of_topic in offsets {
+            entry.offsets.finish_commit(of_topic, stored.ok(), producer);
         }
         // The client repeats the commit, which writes the origins again.
         let complete = match entry.offsets.origins.is_stored() {

@@ -1,18 +1,18 @@
 //! OffsetCommit, TxnOffsetCommit and OffsetFetch: a commit is checked, written, and visible when it
 //! is stored. One in a transaction is visible when the transaction has committed, too.
 
-use ringlane_batch::{Offset, ProducerId, TopicId};
+use ringlane_batch::{Offset, ProducerId};
 use ringlane_wire::ErrorCode;
 
 use super::appends::{Commit, InFlight};
 use super::classic::GroupState;
 use super::coordinator::Groups;
-use super::effects::{AppendId, CommitOutcome, Effects, Response};
+use super::effects::{AppendId, Effects, Response};
 use super::error::{GroupError, classic_error};
 use super::metadata::GroupType;
-use super::offsets::CommitRequest;
+use super::offsets::{CommitPartition, CommitRequest, TopicCommit};
 use super::origins;
-use super::records::{CommittedOffset, Record, encode_offset_key};
+use super::records::{CommittedOffset, OffsetRecords};
 use super::request::{Generation, Now};
 use super::transactions::{Marker, Producer};
 
@@ -73,35 +73,36 @@ impl Groups {
             effects.answers.push(Response::Commit(request.token, Err(error)));
             return effects;
         }
-        let CommitRequest { token, group_id, retention_ms, partitions, .. } = request;
-        let mut outcomes = Vec::with_capacity(partitions.len());
-        let mut offsets = Vec::with_capacity(partitions.len());
-        let mut records = Vec::with_capacity(partitions.len());
-        for wanted in partitions {
-            let (topic, partition) = (wanted.topic.clone(), wanted.partition);
+        let CommitRequest { token, group_id, retention_ms, mut partitions, .. } = request;
+        let (mut outcomes, mut offsets) = (Vec::with_capacity(partitions.len()), Vec::new());
+        let mut records = OffsetRecords::new(&group_id, partitions.len());
+        for wanted in partitions.chunk_by_mut(CommitPartition::has_topic_of) {
+            let topic = wanted[0].topic.clone();
             let topic_id = self.metadata.topic(&topic).map(|topic| topic.id);
-            let committed = wanted.committed(retention_ms, now, &self.config).and_then(|offset| {
-                Ok((offset_record(&group_id, (&topic, topic_id), partition, &offset)?, offset))
-            });
-            let error = committed.as_ref().err().copied();
-            if let Ok((record, offset)) = committed {
-                records.push(record);
-                offsets.push((topic.clone(), partition, offset, topic_id));
+            let mut valid = Vec::with_capacity(wanted.len());
+            for wanted in wanted {
+                let added = wanted.committed(retention_ms, now, &self.config).and_then(|offset| {
+                    let encoded = records.add((&topic, topic_id), wanted.partition, &offset);
+                    encoded.map_err(|_| GroupError::InvalidCommitOffsetSize)?;
+                    valid.push((wanted.partition, offset));
+                    Ok(())
+                });
+                outcomes.push(added.err());
             }
-            outcomes.push(CommitOutcome { topic, partition, error });
+            if !valid.is_empty() {
+                offsets.push(TopicCommit { topic, topic_id, offsets: valid });
+            }
         }
+        let records = records.finish();
         if offsets.is_empty() {
             self.forget_if_pristine(&group_id);
             effects.answers.push(Response::Commit(token, Ok(outcomes)));
             return effects;
         }
-        let mut topics = Vec::from_iter(offsets.iter().map(|(topic, ..)| topic));
-        topics.dedup();
+        let topics = Vec::from_iter(offsets.iter().map(|commit| &*commit.topic));
         self.begin_reading(&group_id, &topics, now, &mut effects);
         let entry = self.entries.get_mut(&group_id).expect("admitted");
-        for (topic, partition, ..) in &offsets {
-            entry.offsets.begin_commit(topic, *partition);
-        }
+        offsets.iter().for_each(|commit| entry.offsets.begin_commit(commit));
         let commit = Commit { token, producer, offsets, outcomes };
         self.append(records, InFlight::commit(group_id, commit), &mut effects);
         effects
@@ -271,16 +272,4 @@ impl Groups {
         let entry = self.entries.get(group_id);
         entry.into_iter().flat_map(|entry| entry.offsets.visible(&*self.metadata))
     }
-}
-
-fn offset_record(
-    group_id: &str,
-    (topic, topic_id): (&str, Option<TopicId>),
-    partition: i32,
-    offset: &CommittedOffset,
-) -> Result<Record, GroupError> {
-    let too_long = |_| GroupError::InvalidCommitOffsetSize;
-    let key = encode_offset_key(group_id, topic, partition).map_err(too_long)?;
-    let value = offset.encode(topic_id).map_err(too_long)?;
-    Ok(Record { key: key.into(), value: Some(value.into()) })
 }

@@ -43,9 +43,9 @@ pub enum Response {
     Join(RequestToken, Result<Joined, JoinRefused>),
     /// To a SyncGroup.
     Sync(RequestToken, Result<Synced, GroupError>),
-    /// To an OffsetCommit or TxnOffsetCommit: one outcome a partition, in the request's order, or
-    /// an error for them all.
-    Commit(RequestToken, Result<Vec<CommitOutcome>, GroupError>),
+    /// To an OffsetCommit or TxnOffsetCommit: a refusal or none for each partition, in the
+    /// request's order, or an error for them all.
+    Commit(RequestToken, Result<Vec<Option<GroupError>>, GroupError>),
     /// To a DeleteGroups, for one group of it.
     Delete(RequestToken, Result<(), GroupError>),
     /// To an OffsetDelete: a refusal or none for each partition, in the request's order, or an
@@ -127,15 +127,4 @@ pub struct Synced {
     pub protocol_name: Option<String>,
     /// The member's part.
     pub assignment: Bytes,
-}
-
-/// What became of one partition of an OffsetCommit.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct CommitOutcome {
-    /// The topic's name.
-    pub topic: String,
-    /// The partition.
-    pub partition: i32,
-    /// None for success.
-    pub error: Option<GroupError>,
 }

@@ -52,9 +52,7 @@ pub use classic::GroupState;
 pub use config::GroupConfig;
 pub use coordinator::{Groups, LeaveOutcome};
 pub use describe::{DescribedGroup, DescribedMember, GroupSummary, ListedGroup};
-pub use effects::{
-    Append, AppendId, CommitOutcome, Effects, JoinRefused, Joined, JoinedMember, Response, Synced,
-};
+pub use effects::{Append, AppendId, Effects, JoinRefused, Joined, JoinedMember, Response, Synced};
 pub use error::{AppendError, Error, GroupError};
 pub use events::Written;
 pub use expiry::LogStarts;

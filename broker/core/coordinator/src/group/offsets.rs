@@ -1,6 +1,8 @@
 //! A group's committed offsets: what is stored, what is on its way, and what a removal changes.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use ringlane_batch::{Offset, TopicId};
 
@@ -35,8 +37,8 @@ pub struct CommitRequest {
 /// One offset of an OffsetCommit.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CommitPartition {
-    /// The topic's name; that it exists is the handler's to check.
-    pub topic: String,
+    /// The topic's name; that it exists is the handler's to check. Neighbours should share it.
+    pub topic: Arc<str>,
     /// The partition.
     pub partition: i32,
     /// The next offset to consume.
@@ -48,15 +50,20 @@ pub struct CommitPartition {
 }
 
 impl CommitPartition {
+    /// Returns whether both are of one topic.
+    pub fn has_topic_of(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.topic, &other.topic) || self.topic == other.topic
+    }
+
     /// The offset as it is stored, or why it is not. `offset.metadata.max.bytes` counts, as Kafka
     /// does, UTF-16 code units.
     pub(super) fn committed(
-        self,
+        &mut self,
         retention_ms: Option<i64>,
         now: Now,
         config: &GroupConfig,
     ) -> Result<CommittedOffset, GroupError> {
-        let metadata = self.metadata.unwrap_or_default();
+        let metadata = self.metadata.take().unwrap_or_default();
         if metadata.encode_utf16().count() > config.offset_metadata_max_bytes {
             return Err(GroupError::OffsetMetadataTooLarge);
         }
@@ -69,6 +76,14 @@ impl CommitPartition {
                 .map(|retention_ms| now.wall_clock_ms.saturating_add(retention_ms)),
         })
     }
+}
+
+/// The valid offsets that follow each other in a commit, and are of one topic. There is at least one.
+#[derive(Debug)]
+pub(super) struct TopicCommit {
+    pub(super) topic: Arc<str>,
+    pub(super) topic_id: Option<TopicId>,
+    pub(super) offsets: Vec<(i32, CommittedOffset)>,
 }
 
 /// From when the retention of an offset counts. Times are milliseconds since the Unix epoch.
@@ -124,8 +139,8 @@ pub(super) struct Offsets {
     committed: BTreeMap<String, BTreeMap<i32, StoredOffset>>,
     /// What becomes visible when its transaction commits.
     transactions: Transactions,
-    /// Commits whose records are being written.
-    pending: BTreeMap<(String, i32), usize>,
+    /// How many commits of each partition are being written.
+    pending: BTreeMap<Arc<str>, BTreeMap<i32, u32>>,
     pub(super) origins: Origins,
 }
 
@@ -153,7 +168,7 @@ impl Offsets {
 
     /// Whether a commit of this partition is on its way, or waits for the end of its transaction.
     pub(super) fn is_pending(&self, topic: &str, partition: i32) -> bool {
-        self.pending.contains_key(&(topic.to_owned(), partition))
+        self.pending.get(topic).is_some_and(|partitions| partitions.contains_key(&partition))
             || self.transactions.contains(topic, partition)
     }
 
@@ -242,8 +257,10 @@ impl Offsets {
 
     /// The partitions with a commit on its way, or in an open transaction.
     pub(super) fn pending(&self) -> impl Iterator<Item = (&str, i32)> {
-        let all: BTreeSet<_> = self.pending.keys().chain(self.transactions.partitions()).collect();
-        all.into_iter().map(|(topic, partition)| (topic.as_str(), *partition))
+        let written =
+            self.pending.iter().flat_map(|(topic, all)| all.keys().map(|at| (&**topic, *at)));
+        let open = self.transactions.partitions().map(|(topic, at)| (topic.as_str(), *at));
+        BTreeSet::from_iter(written.chain(open)).into_iter()
     }
 
     /// The partitions of such topics with an offset, visible or not.
@@ -255,18 +272,42 @@ impl Offsets {
         wanted.into_iter().map(|(topic, partition)| (topic.to_owned(), partition)).collect()
     }
 
-    /// A commit of this partition is on its way.
-    pub(super) fn begin_commit(&mut self, topic: &str, partition: i32) {
-        *self.pending.entry((topic.to_owned(), partition)).or_default() += 1;
+    /// These offsets are on their way.
+    pub(super) fn begin_commit(&mut self, commit: &TopicCommit) {
+        let pending = self.pending.entry(commit.topic.clone()).or_default();
+        for (partition, _) in &commit.offsets {
+            *pending.entry(*partition).or_default() += 1;
+        }
     }
 
-    /// The commit of this partition is stored, or was refused.
-    pub(super) fn finish_commit(&mut self, topic: &str, partition: i32) {
-        let key = (topic.to_owned(), partition);
-        let count = self.pending.get_mut(&key).expect("a commit ends once");
-        *count -= 1;
-        if *count == 0 {
-            self.pending.remove(&key);
+    /// These offsets are stored, with the last record `at` this offset, or were refused.
+    pub(super) fn finish_commit(
+        &mut self,
+        commit: TopicCommit,
+        at: Option<Offset>,
+        producer: Option<Producer>,
+    ) {
+        let TopicCommit { topic, topic_id, offsets } = commit;
+        let pending = self.pending.get_mut(&topic).expect("a commit ends once");
+        for (partition, _) in &offsets {
+            match pending.entry(*partition) {
+                Entry::Occupied(count) if *count.get() == 1 => _ = count.remove(),
+                Entry::Occupied(mut count) => *count.get_mut() -= 1,
+                Entry::Vacant(_) => panic!("a commit ends once"),
+            }
+        }
+        if pending.is_empty() {
+            self.pending.remove(&topic);
+        }
+        let Some(at) = at else { return };
+        let stored = offsets
+            .into_iter()
+            .map(|(partition, committed)| (partition, StoredOffset { committed, topic_id, at }));
+        match self.committed.get_mut(&*topic).filter(|_| producer.is_none()) {
+            Some(known) => known.extend(stored),
+            None => stored.for_each(|(partition, it)| {
+                self.insert(topic.to_string(), partition, it, producer)
+            }),
         }
     }
 

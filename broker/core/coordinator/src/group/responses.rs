@@ -43,7 +43,7 @@ impl HeartbeatResponse {
         let current = &group.members()[identity.member_id].current;
         Self {
             member_epoch: current.epoch,
-            heartbeat_interval_ms: cx.settings.heartbeat_interval_ms,
+            heartbeat_interval_ms: group.heartbeat_interval_ms(identity.member_id, cx),
             assignment: (has_changed || is_full || is_behind)
                 .then(|| without_epochs(&current.assigned)),
         }

@@ -57,7 +57,7 @@ impl<K: Kind> ModernGroup<K> {
         self.set_target_epoch(epoch, cx);
         cx.split();
         self.running = None;
-        self.assigned_at = Some(cx.now.instant);
+        (self.assigned_at, self.changed_at) = (Some(cx.now.instant), Some(cx.now.instant));
     }
 
     pub(super) fn set_target_epoch(&mut self, epoch: i32, cx: &mut Context<'_>) {

@@ -61,6 +61,8 @@ pub(crate) struct ModernGroup<K: Kind> {
     owners: Owners<K::Key>,
     pub(super) assigned_at: Option<Instant>,
     pub(super) running: Option<RunningAssignment>,
+    /// When the group epoch or the target last changed, if that was under this coordinator.
+    pub(super) changed_at: Option<Instant>,
     /// No deadline is earlier.
     pub(super) wake_at: Option<Instant>,
     pub(super) must_refresh: bool,
@@ -80,6 +82,7 @@ impl<K: Kind> Default for ModernGroup<K> {
             owners: Owners(BTreeMap::new()),
             assigned_at: None,
             running: None,
+            changed_at: None,
             wake_at: None,
             must_refresh: false,
             last_leave_ms: None,
@@ -139,6 +142,7 @@ impl<K: Kind> ModernGroup<K> {
     /// Makes the target assignment outdated.
     pub(crate) fn bump_epoch(&mut self, cx: &mut Context<'_>) {
         self.epoch = self.epoch.saturating_add(1);
+        self.changed_at = Some(cx.now.instant);
         self.store_group(cx);
     }
 

@@ -13,6 +13,7 @@ mod any_group;
 mod assignment;
 mod context;
 mod group;
+mod heartbeat_interval;
 mod kind;
 mod load;
 mod member;

@@ -26,7 +26,7 @@ pub use crate::common::Record;
 pub use group_metadata::{GroupMetadata, MemberMetadata};
 pub(crate) use modern::{Decoded, Encoded, RecordKey, decode_value, encode_value};
 pub use offset_commit::CommittedOffset;
-pub(super) use offset_commit::encode_key as encode_offset_key;
+pub(super) use offset_commit::OffsetRecords;
 pub(super) use origin::Origin;
 pub(super) use primitives::Reader;
 

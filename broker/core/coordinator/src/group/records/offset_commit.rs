@@ -7,10 +7,11 @@
 //! value 1  | 00 01 | offset: int64 | metadata: string | commit timestamp: int64 | expire timestamp: int64
 //! ```
 
+use bytes::Bytes;
 use ringlane_batch::TopicId;
 
 use super::primitives::{Reader, put_compact_string, put_string};
-use super::{DecodeError, FieldTooLong};
+use super::{DecodeError, FieldTooLong, Record};
 
 /// An offset that a group committed for a partition.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -27,22 +28,75 @@ pub struct CommittedOffset {
     pub expire_timestamp_ms: Option<i64>,
 }
 
-pub(in crate::group) fn encode_key(
+/// The records of one commit, which share a buffer.
+pub(in crate::group) struct OffsetRecords<'a> {
+    group_id: &'a str,
+    bytes: Vec<u8>,
+    /// Where each key and each value ends.
+    ends: Vec<[usize; 2]>,
+}
+
+impl<'a> OffsetRecords<'a> {
+    pub(in crate::group) fn new(group_id: &'a str, count: usize) -> Self {
+        const USUAL_RECORD_BYTES: usize = 128;
+        let bytes = Vec::with_capacity(count * USUAL_RECORD_BYTES);
+        Self { group_id, bytes, ends: Vec::with_capacity(count) }
+    }
+
+    pub(in crate::group) fn add(
+        &mut self,
+        (topic, topic_id): (&str, Option<TopicId>),
+        partition: i32,
+        offset: &CommittedOffset,
+    ) -> Result<(), FieldTooLong> {
+        // An earlier failure may have left a part of its record.
+        self.bytes.truncate(self.ends.last().map_or(0, |[_, end]| *end));
+        put_key(&mut self.bytes, self.group_id, topic, partition)?;
+        let key_end = self.bytes.len();
+        offset.put(&mut self.bytes, topic_id)?;
+        self.ends.push([key_end, self.bytes.len()]);
+        Ok(())
+    }
+
+    pub(in crate::group) fn finish(self) -> Vec<Record> {
+        let (bytes, mut start) = (Bytes::from(self.bytes), 0);
+        let record = |[key_end, end]: [usize; 2]| Record {
+            key: bytes.slice(std::mem::replace(&mut start, end)..key_end),
+            value: Some(bytes.slice(key_end..end)),
+        };
+        self.ends.into_iter().map(record).collect()
+    }
+}
+
+pub(super) fn encode_key(
     group_id: &str,
     topic: &str,
     partition: i32,
 ) -> Result<Vec<u8>, FieldTooLong> {
-    let mut out = Vec::with_capacity(2 + 2 + group_id.len() + 2 + topic.len() + 4);
+    let mut out = Vec::new();
+    put_key(&mut out, group_id, topic, partition).map(|()| out)
+}
+
+fn put_key(
+    out: &mut Vec<u8>,
+    group_id: &str,
+    topic: &str,
+    partition: i32,
+) -> Result<(), FieldTooLong> {
     out.extend_from_slice(&1_i16.to_be_bytes());
-    put_string(&mut out, group_id)?;
-    put_string(&mut out, topic)?;
+    put_string(out, group_id)?;
+    put_string(out, topic)?;
     out.extend_from_slice(&partition.to_be_bytes());
-    Ok(out)
+    Ok(())
 }
 
 impl CommittedOffset {
     pub(in crate::group) fn encode(&self, topic: Option<TopicId>) -> Result<Vec<u8>, FieldTooLong> {
-        let mut out = Vec::with_capacity(2 + 8 + 4 + 2 + self.metadata.len() + 8 + 3 + 16);
+        let mut out = Vec::new();
+        self.put(&mut out, topic).map(|()| out)
+    }
+
+    fn put(&self, out: &mut Vec<u8>, topic: Option<TopicId>) -> Result<(), FieldTooLong> {
         // As in Kafka: only version 1 has an expiry, and it has neither leader epoch nor topic id.
         let version: i16 = match (self.expire_timestamp_ms, topic) {
             (Some(_), _) => 1,
@@ -55,8 +109,8 @@ impl CommittedOffset {
             out.extend_from_slice(&self.leader_epoch.unwrap_or(-1).to_be_bytes());
         }
         match version {
-            4 => put_compact_string(&mut out, &self.metadata)?,
-            _ => put_string(&mut out, &self.metadata)?,
+            4 => put_compact_string(out, &self.metadata)?,
+            _ => put_string(out, &self.metadata)?,
         }
         out.extend_from_slice(&self.commit_timestamp_ms.to_be_bytes());
         if let Some(expire_timestamp_ms) = self.expire_timestamp_ms {
@@ -66,7 +120,7 @@ impl CommittedOffset {
             out.extend_from_slice(&[1, 0, 16]);
             out.extend_from_slice(&topic.0);
         }
-        Ok(out)
+        Ok(())
     }
 
     /// Returns the offset, and the id of its topic if the value has one.

@@ -59,7 +59,7 @@ fn stay(group: &mut Group, request: &Heartbeat, cx: &mut Context<'_>) -> Result<
             _ => BTreeMap::new(),
         },
         epoch: member.current.epoch,
-        heartbeat_interval_ms: cx.settings.heartbeat_interval_ms,
+        heartbeat_interval_ms: group.heartbeat_interval_ms(id, cx),
         task_offset_interval_ms: settings.task_offset_interval_ms,
         acceptable_recovery_lag: settings.acceptable_recovery_lag,
         tasks: sends_tasks.then(|| without_epochs(&member.current.assigned)),

@@ -173,7 +173,7 @@ fn a_broker_that_steps_down_sends_everybody_away() {
             generation: Generation::NONE,
             retention_ms: None,
             partitions: vec![CommitPartition {
-                topic: "orders".to_owned(),
+                topic: "orders".into(),
                 partition: 0,
                 offset: 1,
                 leader_epoch: None,

@@ -76,7 +76,7 @@ fn join_sync_heartbeat_commit() {
         generation,
         retention_ms: None,
         partitions: vec![CommitPartition {
-            topic: "orders".to_owned(),
+            topic: "orders".into(),
             partition: 0,
             offset: 7,
             leader_epoch: None,

@@ -289,7 +289,7 @@ impl Shell {
             generation: Generation(client.generation),
             retention_ms: None,
             partitions: vec![CommitPartition {
-                topic: topic.to_owned(),
+                topic: topic.into(),
                 partition: 0,
                 offset,
                 leader_epoch: Some(3),
@@ -331,7 +331,7 @@ impl Shell {
     fn commit_result(&self, token: RequestToken) -> Result<(), GroupError> {
         match self.answers.get(&token) {
             Some(Response::Commit(_, result)) => result.clone().map(|outcomes| {
-                assert!(outcomes.iter().all(|o| o.error.is_none()), "{outcomes:?}");
+                assert!(outcomes.iter().all(Option::is_none), "{outcomes:?}");
             }),
             other => panic!("expected an answer, got {other:?}"),
         }

@@ -153,7 +153,7 @@ fn metadata_too_large_fails_its_partition_only() {
     let mut shell = Shell::new();
     let token = shell.token();
     let partition = |partition, metadata: String| CommitPartition {
-        topic: "orders".to_owned(),
+        topic: "orders".into(),
         partition,
         offset: 1,
         leader_epoch: None,
@@ -173,8 +173,7 @@ fn metadata_too_large_fails_its_partition_only() {
     shell.take(effects);
     shell.settle();
     let Some(Response::Commit(_, Ok(outcomes))) = shell.answers.get(&token) else { panic!() };
-    let errors: Vec<_> = outcomes.iter().map(|o| o.error).collect();
-    assert_eq!(errors, [None, Some(GroupError::OffsetMetadataTooLarge)]);
+    assert_eq!(*outcomes, [None, Some(GroupError::OffsetMetadataTooLarge)]);
     assert_eq!(shell.groups.all_committed(GROUP).count(), 1);
 }
 
@@ -207,7 +206,7 @@ fn an_offset_with_a_time_of_its_own_expires_then() {
         generation: Generation::NONE,
         retention_ms: Some(60_000),
         partitions: vec![CommitPartition {
-            topic: "orders".to_owned(),
+            topic: "orders".into(),
             partition: 0,
             offset: 1,
             leader_epoch: None,

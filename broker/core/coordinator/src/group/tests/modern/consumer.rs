@@ -209,3 +209,26 @@ fn offsets_of_subscribed_topics_expire_only_after_the_group_is_empty() {
     assert_eq!(offsets_after(&mut world, retention_ms / 2), [None, None]);
     assert_eq!(world.group_type(), None);
 }
+
+#[test]
+fn members_come_back_soon_only_while_their_group_changes() {
+    let interval_ms = |world: &mut World, member: &mut Consumer| {
+        let pending = world.send(member);
+        let response = world.end(pending).unwrap();
+        let interval_ms = response.heartbeat_interval_ms;
+        member.adopt(response);
+        interval_ms
+    };
+    let mut world = World::new();
+    let [mut first] = world.converge([member("first")]);
+    world.shell.advance(5_000);
+    assert_eq!(interval_ms(&mut world, &mut first), 5_000);
+
+    let mut second = member("second");
+    assert_eq!(interval_ms(&mut world, &mut second), 100);
+    world.run_jobs();
+    world.shell.advance(3_000);
+    assert_eq!(interval_ms(&mut world, &mut second), 750, "it waits for the first member");
+    let [mut first, mut second] = world.converge([first, second]);
+    assert_eq!([&mut first, &mut second].map(|it| interval_ms(&mut world, it)), [5_000; 2]);
+}

@@ -21,8 +21,8 @@ use crate::coordinator::{TRANSACTIONS_TOPIC, partition_of};
 use crate::peers;
 use crate::shard::{Shard, WaitingJoin};
 
-/// How long a broker tries again while another change of the transactional id is under way. Most
-/// end with one write to the disk.
+/// How long a broker tries again while another change of the transactional id is under way. The
+/// coordinator itself waits for one that ends promptly.
 const JOIN_FOR: Duration = Duration::from_secs(1);
 /// The first pause before it tries again, which doubles, and the longest.
 const JOIN_AGAIN_MIN: Duration = Duration::from_micros(250);

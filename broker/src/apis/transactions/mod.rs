@@ -17,7 +17,7 @@ use std::rc::Rc;
 use ringlane_batch::{ProducerEpoch, ProducerId};
 use ringlane_coordinator::group::{Now, Producer, RequestToken};
 use ringlane_coordinator::transaction::{
-    AddRequest, Effects, Partitions, Response, TransactionError, Transactions,
+    AddRequest, Effects, Partitions, Response, TURN_WAIT_MAX, TransactionError, Transactions,
 };
 use ringlane_wire::ErrorCode;
 
@@ -106,15 +106,26 @@ pub(super) async fn ask(
     coordinators::call(shard, of, id, job, ()).await
 }
 
-/// Adds partitions to a transaction.
+/// Adds partitions to a transaction. A producer's next transaction usually arrives while the markers
+/// of its last one are being written, and waits for those.
 pub(super) async fn add(shard: &Rc<Shard>, request: AddRequest) -> Result<(), ErrorCode> {
-    let id = request.transactional_id.clone();
-    let act = move |transactions: &mut Transactions, token, now| {
-        transactions.add(AddRequest { token, ..request }, now)
-    };
-    match ask(shard, &id, act).await? {
-        Response::Add(_, result) => result.map_err(code),
-        _ => Err(ErrorCode::UNKNOWN_SERVER_ERROR),
+    let (id, deadline) = (&request.transactional_id, shard.reactor.now() + TURN_WAIT_MAX);
+    loop {
+        let (addition, own_id) = (request.clone(), id.clone());
+        let act = move |all: &mut Transactions, token, now| {
+            all.add(AddRequest { token, ..addition }, now)
+        };
+        let Response::Add(_, added) = ask(shard, id, act).await? else {
+            return Err(ErrorCode::UNKNOWN_SERVER_ERROR);
+        };
+        let left = deadline - shard.reactor.now();
+        if added != Err(TransactionError::ConcurrentTransactions) || left.is_zero() {
+            return added.map_err(code);
+        }
+        let turn = ask(shard, id, move |all, token, now| all.await_turn(token, &own_id, now));
+        if !matches!(shard.reactor.timeout(left, turn).await, Ok(Ok(Response::Add(_, Ok(()))))) {
+            return added.map_err(code);
+        }
     }
 }
 

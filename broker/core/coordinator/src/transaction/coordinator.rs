@@ -17,12 +17,16 @@ use super::error::TransactionError;
 use super::init::InitRequest;
 use super::partitions::Partitions;
 use super::records;
-use super::request::{AppendError, Now, Producer};
+use super::request::{AppendError, Now, Producer, RequestToken};
 use super::state::{Transaction, TransactionState};
 
 /// The time after which the coordinator tries again what nobody else would ask for: to abort an old
 /// transaction, to complete a prepared one, to forget an unused transactional id.
 pub(super) const RETRY: Duration = Duration::from_secs(1);
+
+/// A change that has been under way for longer is not waited for in [`Transactions::await_turn`].
+/// Its markers may be stalled, and the responses to other producers would wait behind that request.
+pub const TURN_WAIT_MAX: Duration = Duration::from_millis(25);
 
 /// A transactional id. See [`Entry::assert_consistent`] for what always holds between two events.
 #[derive(Debug)]
@@ -32,6 +36,33 @@ pub(super) struct Entry {
     pub(super) change: Option<Change>,
     /// When it wants its tick. Only if nothing changes.
     pub(super) wake_at: Option<Instant>,
+    /// The requests in [`Transactions::await_turn`].
+    waiting: Vec<RequestToken>,
+    /// The append of the last change.
+    append: Option<AppendId>,
+}
+
+impl Entry {
+    /// Returns the completed transaction, if only its record is awaited.
+    fn completing(&self) -> Option<&Transaction> {
+        match &self.change {
+            Some(Change::Decided(completed, Cause::Marked)) => Some(completed),
+            _ => None,
+        }
+    }
+
+    fn is_changing(&self) -> bool {
+        self.change.is_some() || self.transaction.state.prepared().is_some()
+    }
+
+    /// Responds to those who wait for their turn, if an addition can begin now.
+    fn release_waiting(&mut self, effects: &mut Effects) {
+        if !self.is_changing() || self.completing().is_some() {
+            effects
+                .answers
+                .extend(self.waiting.drain(..).map(|token| Response::Add(token, Ok(()))));
+        }
+    }
 }
 
 /// A change that is under way.
@@ -50,6 +81,8 @@ pub(super) enum Change {
 pub(super) enum Awaited {
     ProducerId(Rc<str>),
     Record(Rc<str>),
+    /// The record of a completion, which a later record of its id has replaced.
+    Replaced,
     Tombstones(Vec<Rc<str>>),
     Markers(Rc<str>),
 }
@@ -58,7 +91,7 @@ pub(super) enum Awaited {
 /// leads it until it stops.
 ///
 /// Bounded by `ids_max` transactional ids of `partitions_max` partitions each. One request waits
-/// for each of them at most.
+/// for a change of each at most, and those of its first milliseconds for their turn.
 #[derive(Debug)]
 pub struct Transactions {
     pub(super) config: TransactionConfig,
@@ -143,8 +176,57 @@ impl Transactions {
     pub fn add(&mut self, request: AddRequest, now: Now) -> Effects {
         let mut effects = Effects::default();
         match self.find(&request.transactional_id) {
-            Ok(id) => self.change(&id, Cause::Add(request), None, now, &mut effects),
+            Ok(id) => match self.follow_completion(&id, &request, now) {
+                Some(next) => self.store(&id, next, Cause::Add(request), now, &mut effects),
+                None => self.change(&id, Cause::Add(request), None, now, &mut effects),
+            },
             Err(error) => effects.answers.push(Response::Add(request.token, Err(error))),
+        }
+        effects
+    }
+
+    /// Returns the next transaction, if it can begin while the completion of the last one is still
+    /// being written. All its markers are written by then, and each record has the whole state of
+    /// its id. So the later record replaces the earlier one, whether or not that is stored.
+    fn follow_completion(
+        &mut self,
+        id: &Rc<str>,
+        request: &AddRequest,
+        now: Now,
+    ) -> Option<Box<Transaction>> {
+        let entry = self.entries.get_mut(id).expect("the caller knows the transactional id");
+        let (transaction, config) = (entry.completing()?, &self.config);
+        let at = Situation { transaction, is_changing: false, new_id: None, config, now };
+        let Ok(Decision::Become(next)) = request.decide(at) else { return None };
+        entry.change = None;
+        let AppendId(number) = entry.append.take().expect("a decided change has its append");
+        self.awaited.insert(number, Awaited::Replaced);
+        Some(next)
+    }
+
+    /// For a request that has met CONCURRENT_TRANSACTIONS. Responds with an empty [`Response::Add`]
+    /// as soon as it is worth repeating, or with that error if it should not wait. After
+    /// [`TURN_WAIT_MAX`] the caller should give up.
+    pub fn await_turn(&mut self, token: RequestToken, transactional_id: &str, now: Now) -> Effects {
+        let mut effects = Effects::default();
+        let is_recent = |entry: &&mut Entry| {
+            let updated_ms = match &entry.change {
+                None => entry.transaction.updated_ms,
+                Some(Change::Decided(next, _)) => next.updated_ms,
+                Some(Change::Undecided(_) | Change::Expiring) => return false,
+            };
+            let age = Duration::from_millis(now.wall_clock_ms.abs_diff(updated_ms));
+            !entry.transaction.is_new() && (age < TURN_WAIT_MAX || !entry.is_changing())
+        };
+        match self.entries.get_mut(transactional_id).filter(is_recent) {
+            Some(entry) => {
+                entry.waiting.push(token);
+                entry.release_waiting(&mut effects);
+            }
+            None => {
+                let error = TransactionError::ConcurrentTransactions;
+                effects.answers.push(Response::Add(token, Err(error)));
+            }
         }
         effects
     }
@@ -218,6 +300,7 @@ impl Transactions {
         let mut effects = Effects::default();
         match self.awaited.remove(&append.0) {
             Some(Awaited::Record(id)) => self.settle(&id, result, now, &mut effects),
+            Some(Awaited::Replaced) => {}
             Some(Awaited::Tombstones(ids)) => self.forget(ids, result, now),
             _ => panic!("an append is reported once"),
         }
@@ -244,12 +327,17 @@ impl Transactions {
     /// This broker no longer leads the partition: whoever waits is answered with NOT_COORDINATOR.
     /// Nothing that is under way need be reported any more.
     pub fn unload(self) -> Vec<Response> {
-        let changes = self.entries.into_values().filter_map(|entry| entry.change);
-        let answers = changes.filter_map(|change| match change {
-            Change::Undecided(cause) | Change::Decided(_, cause) => {
-                cause.answer(Err(TransactionError::NotCoordinator))
-            }
-            Change::Expiring => None,
+        let error = TransactionError::NotCoordinator;
+        let answers = self.entries.into_values().flat_map(|entry| {
+            let of_change = match entry.change {
+                Some(Change::Undecided(cause) | Change::Decided(_, cause)) => {
+                    cause.answer(Err(error))
+                }
+                Some(Change::Expiring) | None => None,
+            };
+            let waiting =
+                entry.waiting.into_iter().map(move |token| Response::Add(token, Err(error)));
+            of_change.into_iter().chain(waiting)
         });
         answers.collect()
     }
@@ -283,7 +371,8 @@ impl Transactions {
         if is_open(&transaction) {
             self.open.insert(id.clone());
         }
-        let entry = Entry { transaction, change: None, wake_at: None };
+        let entry =
+            Entry { transaction, change: None, wake_at: None, waiting: Vec::new(), append: None };
         let before = self.entries.insert(id, entry);
         assert!(before.is_none(), "a transactional id is made once");
     }
@@ -299,8 +388,7 @@ impl Transactions {
     ) {
         let entry = self.entries.get_mut(id).expect("the caller knows the transactional id");
         let transaction = &entry.transaction;
-        let is_changing = entry.change.is_some() || transaction.state.prepared().is_some();
-        let config = &self.config;
+        let (is_changing, config) = (entry.is_changing(), &self.config);
         match cause.decide(Situation { transaction, is_changing, new_id, config, now }) {
             Err(error) => {
                 if let (Cause::Add(_), TransactionError::TransactionAbortable) = (&cause, error) {
@@ -315,15 +403,28 @@ impl Transactions {
                 let request = self.expect_report(Awaited::ProducerId(id.clone()));
                 effects.producer_ids.push(ProducerIdRequest(request));
             }
-            Ok(Decision::Become(next)) => {
-                let record = records::encode(id, Some(&next), self.config.version);
-                self.begin(id, Change::Decided(next, cause));
-                match record {
-                    Ok(record) => self.append(vec![record], Awaited::Record(id.clone()), effects),
-                    Err(_) => self.settle(id, Err(AppendError::TooLarge), now, effects),
-                }
-            }
+            Ok(Decision::Become(next)) => self.store(id, next, cause, now, effects),
         }
+    }
+
+    /// Writes the record of a change.
+    fn store(
+        &mut self,
+        id: &Rc<str>,
+        next: Box<Transaction>,
+        cause: Cause,
+        now: Now,
+        effects: &mut Effects,
+    ) {
+        let record = records::encode(id, Some(&next), self.config.version);
+        self.begin(id, Change::Decided(next, cause));
+        let Ok(record) = record else {
+            return self.settle(id, Err(AppendError::TooLarge), now, effects);
+        };
+        let append = self.append(vec![record], Awaited::Record(id.clone()), effects);
+        let entry = self.entries.get_mut(id).expect("the caller knows the transactional id");
+        entry.append = Some(append);
+        entry.release_waiting(effects);
     }
 
     /// Notes a change that is under way. No deadline counts until it has ended.
@@ -339,9 +440,10 @@ impl Transactions {
         records: Vec<super::Record>,
         awaited: Awaited,
         effects: &mut Effects,
-    ) {
+    ) -> AppendId {
         let id = AppendId(self.expect_report(awaited));
         effects.appends.push(Append { id, records });
+        id
     }
 
     fn expect_report(&mut self, awaited: Awaited) -> u64 {
@@ -378,6 +480,9 @@ impl Transactions {
                 effects.answers.extend(cause.answer(Err(error.into())));
                 self.rest(id, now.instant + RETRY, now);
             }
+        }
+        if let Some(entry) = self.entries.get_mut(id) {
+            entry.release_waiting(effects);
         }
     }
 

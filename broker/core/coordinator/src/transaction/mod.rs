@@ -38,7 +38,7 @@ mod tests;
 
 pub use add::AddRequest;
 pub use config::{TransactionConfig, TransactionVersion};
-pub use coordinator::Transactions;
+pub use coordinator::{TURN_WAIT_MAX, Transactions};
 pub use describe::{DescribedTransaction, ListFilter, ListedTransaction};
 pub use effects::{Append, AppendId, Effects, Markers, MarkersId, ProducerIdRequest, Response};
 pub use end::{EndRequest, TransactionResult};

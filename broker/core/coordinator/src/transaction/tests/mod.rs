@@ -13,6 +13,7 @@ mod properties;
 mod records;
 mod replay;
 mod time;
+mod turns;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

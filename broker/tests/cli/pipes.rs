@@ -37,6 +37,21 @@ fn a_group_resumes_after_the_last_record_that_head_showed_whole() {
 }
 
 #[test]
+fn a_filled_pipe_commits_the_whole_records_that_its_reader_has_taken() {
+    let broker = Broker::start(&[]);
+    run(&broker, &["topic", "create", "t", "--partitions", "1"]);
+    let lines = String::from_iter((0..2000).map(|number| format!("{number:09}\n")));
+    run_with(&broker, &["produce", "t"], lines.as_bytes());
+    let consume = ["consume", "t", "--group", "g", "--until-end", "--fill-pipe"];
+    let mut process = command(&broker, &consume).spawn().expect("a process");
+    // One read gets many lines, and ends within the 410th.
+    let taken = process.stdout.take().expect("a pipe").read(&mut [0; 4096]).expect("lines");
+    assert_succeeds(process);
+    assert_eq!(taken, 4096);
+    assert!(run(&broker, &consume) == lines[4090..]);
+}
+
+#[test]
 fn it_ends_with_its_reader_although_no_record_comes() {
     let broker = Broker::start(&[]);
     run_with(&broker, &["produce", "t"], b"a\n");

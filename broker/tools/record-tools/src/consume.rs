@@ -88,6 +88,10 @@ pub struct Consume {
     /// Read as a member of this group: share the partitions with its other members, and commit what was read.
     #[arg(long, short)]
     group: Option<String>,
+    /// With --group, fill a pipe instead of waiting until its reader has taken each line. This is
+    /// much faster, but commits what a reader such as `head` takes and does not use.
+    #[arg(long, requires = "group", conflicts_with = "output")]
+    fill_pipe: bool,
     /// Whether to read records of open and aborted transactions.
     #[arg(long, value_name = "LEVEL", default_value = "read_committed", ignore_case = true)]
     isolation_level: IsolationLevel,

@@ -3,11 +3,16 @@
 use std::rc::Rc;
 
 use ringlane_transport::explain_frame_error;
-use ringlane_wire::FrameAssembler;
 use ringlane_wire::frame::correlation_id;
+use ringlane_wire::{ApiKey, FrameAssembler};
 
 use super::{Shared, security};
 use crate::error::Error;
+
+/// The broker enforces `controller_mutation_rate` by refusing these (KIP-599). So a client evades
+/// nothing if it leaves a connection that is muted for longer than its requests may take.
+const MUTATIONS: [ApiKey; 3] =
+    [ApiKey::CreateTopics, ApiKey::CreatePartitions, ApiKey::DeleteTopics];
 
 /// Writes everything that is queued with one send, again and again: requests started in one turn leave together.
 pub(super) async fn write(shared: Rc<Shared>) {
@@ -75,6 +80,10 @@ pub(super) async fn read(shared: Rc<Shared>, frame_bytes_max: usize) {
             shared.state.borrow_mut().throttle(throttle_time, shared.reactor.now());
             // Whoever asked may have stopped waiting: then nobody takes it.
             let _ = waiting.answer.send(frame);
+            if throttle_time > shared.request_timeout && MUTATIONS.contains(&waiting.api_key) {
+                let seconds = throttle_time.as_secs();
+                return shared.close(format!("the broker throttles it for {seconds} s"));
+            }
         }
         if let Err(error) = pushed {
             return not_the_protocol(&shared, &explain_frame_error(&error).to_string());

@@ -17,11 +17,15 @@ use super::written::Written;
 /// How often an idle command checks that it still has a reader.
 const READER_INTERVAL: Duration = Duration::from_millis(100);
 
+/// How much a reader gets at once with `--fill-pipe`: all that the shrunk pipe holds.
+const FILLED_BYTES: usize = 4096;
+
 pub(super) struct Lines {
     reactor: Reactor,
     stdout: File,
     /// Set by the first flush that has to know what a pipe's reader has taken.
     pipe: Option<Pipe>,
+    fills_pipe: bool,
     style: Style,
     /// Only a terminal gets control characters escaped. A pipe or a file gets the exact bytes.
     is_terminal: bool,
@@ -37,11 +41,20 @@ pub(super) enum Style {
 }
 
 impl Lines {
-    pub(super) fn open(reactor: &Reactor, style: Style) -> Result<Self, Failure> {
+    pub(super) fn open(reactor: &Reactor, style: Style, fills_pipe: bool) -> Result<Self, Failure> {
         let stdout = reactor.disk().stdout().map_err(|error| Failure::output(&error))?;
         let (buffer, ends) = (Vec::new(), Vec::new());
         let is_terminal = io::stdout().is_terminal();
-        Ok(Self { reactor: reactor.clone(), stdout, pipe: None, style, is_terminal, buffer, ends })
+        Ok(Self {
+            reactor: reactor.clone(),
+            stdout,
+            pipe: None,
+            fills_pipe,
+            style,
+            is_terminal,
+            buffer,
+            ends,
+        })
     }
 
     pub(super) fn add(&mut self, place: (&str, i32), record: &Record<'_>, decoded: &Decoded) {
@@ -119,13 +132,19 @@ impl Lines {
         bytes: &[u8],
         (len, offered): (&mut usize, &mut usize),
     ) -> io::Result<()> {
-        for &end in &self.ends {
-            for line in bytes[*len..end].split_inclusive(|byte| *byte == b'\n') {
-                self.write(&Rc::new(line.to_vec()), &mut 0).await?;
-                *offered += line.len();
-                pipe.drained(&self.reactor).await?;
-                *len = *offered;
-            }
+        while *len < bytes.len() {
+            let rest = &bytes[*len..];
+            let part = if self.fills_pipe {
+                &rest[..rest.len().min(FILLED_BYTES)]
+            } else {
+                let record_end = self.ends[self.ends.partition_point(|end| *end <= *len)];
+                let record = &rest[..record_end - *len];
+                record.split_inclusive(|byte| *byte == b'\n').next().expect("it is not empty")
+            };
+            self.write(&Rc::new(part.to_vec()), &mut 0).await?;
+            *offered += part.len();
+            pipe.drained(&self.reactor).await?;
+            *len = *offered;
         }
         Ok(())
     }

@@ -27,10 +27,12 @@ impl Output {
         let reactor = client.reactor();
         Ok(match (&args.output, args.json) {
             (Some(directory), _) => Self::Files(Files::open(reactor, directory).await?),
-            (None, true) => Self::Lines(Lines::open(reactor, Style::Json)?),
-            (None, false) => {
-                Self::Lines(Lines::open(reactor, Style::Template(args.format.clone()))?)
-            }
+            (None, true) => Self::Lines(Lines::open(reactor, Style::Json, args.fill_pipe)?),
+            (None, false) => Self::Lines(Lines::open(
+                reactor,
+                Style::Template(args.format.clone()),
+                args.fill_pipe,
+            )?),
         })
     }
 

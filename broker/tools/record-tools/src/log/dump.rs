@@ -5,8 +5,9 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use ringlane_batch::{BatchView, Offset};
 use ringlane_command::connect::run_on_shard;
+use ringlane_command::escape;
 use ringlane_command::failure::Failure;
-use ringlane_command::output::print_while_read;
+use ringlane_command::output::print_records;
 use ringlane_reactor::{Disk, Reactor};
 use ringlane_storage::AbortedTransaction;
 use ringlane_storage::inspect::{
@@ -292,8 +293,10 @@ impl Dump {
             next = record.offset.plus(1);
             match (self.records, self.json) {
                 (false, _) => {}
-                (true, true) => output.object(&row::record_json(name, batch, &record))?,
-                (true, false) => output.line(&row::record(&record))?,
+                (true, true) => {
+                    output.record(&row::record_json(name, batch, &record).to_string())?
+                }
+                (true, false) => output.record(&row::record(&record))?,
             }
         }
         Ok(())
@@ -417,13 +420,18 @@ struct Output {
 
 impl Output {
     fn line(&mut self, text: &str) -> Result<(), Failure> {
+        self.record(&escape::text(text.as_bytes()))
+    }
+
+    /// Adds the line of a record, which is quoted text or JSON. Only a terminal gets it escaped.
+    fn record(&mut self, text: &str) -> Result<(), Failure> {
         self.buffer.push_str(text);
         self.buffer.push('\n');
         if self.buffer.len() >= OUTPUT_BYTES { self.flush() } else { Ok(()) }
     }
 
     fn flush(&mut self) -> Result<(), Failure> {
-        print_while_read(std::mem::take(&mut self.buffer))
+        print_records(std::mem::take(&mut self.buffer).as_bytes())
     }
 
     fn object(&mut self, value: &Value) -> Result<(), Failure> {

@@ -128,12 +128,16 @@ fn sequence(batch: &Batch, record: &Record<'_>) -> Option<i32> {
 fn printable(bytes: Option<&[u8]>) -> String {
     match bytes.map(std::str::from_utf8) {
         None => "null".into(),
-        Some(Ok(text)) => format!("{text:?}"),
-        Some(Err(_)) => {
-            let bytes = bytes.unwrap_or_default().iter();
-            let digits: String = bytes.map(|byte| format!("{byte:02x}")).collect();
-            format!("0x{digits}")
-        }
+        Some(Ok(text)) => quoted(text),
+        Some(Err(_)) => format!("0x{}", hex::encode(bytes.unwrap_or_default())),
+    }
+}
+
+/// As `{:?}`. In printable ASCII, JSON escapes the same characters, and several times as fast.
+fn quoted(text: &str) -> String {
+    match text.bytes().fold(true, |is_plain, byte| is_plain & matches!(byte, b' '..=b'~')) {
+        true => serde_json::to_string(text).expect("any text is JSON"),
+        false => format!("{text:?}"),
     }
 }
 

@@ -17,6 +17,11 @@ type OwnedHeader = (Vec<u8>, Option<Vec<u8>>);
 /// repeated ones, and a key that changes so belongs to another partition.
 type Object<'a> = BTreeMap<String, &'a RawValue>;
 
+/// The names of a key or a value: as text, in base64, and of the id of its schema.
+type Names = [&'static str; 3];
+const KEY: Names = ["key", "key_base64", "key_schema_id"];
+const VALUE: Names = ["value", "value_base64", "value_schema_id"];
+
 /// A record that owns its parts.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct JsonRecord {
@@ -59,10 +64,10 @@ pub(super) fn parse(line: &[u8], has_schema: [bool; 2]) -> Result<JsonRecord, St
             NAMES.join(", ")
         ));
     }
-    let value = part(&object, "value", has_schema[1])?;
+    let value = part(&object, VALUE, has_schema[1])?;
     let timestamp = timestamp(&object)?;
     Ok(JsonRecord {
-        key: part(&object, "key", has_schema[0])?.flatten(),
+        key: part(&object, KEY, has_schema[0])?.flatten(),
         value: value.ok_or("the field \"value\" is missing; set it to null for a tombstone")?,
         headers: headers(&object)?,
         timestamp,
@@ -74,8 +79,9 @@ pub(super) fn parse(line: &[u8], has_schema: [bool; 2]) -> Result<JsonRecord, St
 fn timestamp(object: &Object<'_>) -> Result<Option<i64>, &'static str> {
     let wrong = "the timestamp must be a number of milliseconds since 1970, or a time such as \
                  \"2026-05-01T12:00:00Z\"";
-    let json = text_of(object, "timestamp");
-    if let Ok(text) = serde_json::from_str::<String>(json) {
+    let Some(json) = object.get("timestamp").map(|json| json.get()) else { return Ok(None) };
+    if json.starts_with('"') {
+        let text = serde_json::from_str::<String>(json).map_err(|_| wrong)?;
         return rfc3339_ms(&text).filter(|ms| *ms >= 0).map(Some).ok_or(wrong);
     }
     match serde_json::from_str(json).map_err(|_| wrong)? {
@@ -96,10 +102,10 @@ fn text_of<'a>(object: &Object<'a>, name: &str) -> &'a str {
 /// The key or the value. For a schema it is JSON, also if it is a string.
 fn part(
     object: &Object<'_>,
-    name: &str,
+    names @ [name, encoded_name, schema_name]: Names,
     has_schema: bool,
 ) -> Result<Option<Option<Vec<u8>>>, String> {
-    let is_decoded = object.contains_key(&format!("{name}_schema_id"));
+    let is_decoded = object.contains_key(schema_name);
     if !has_schema && is_decoded {
         let flag = if name == "key" { "--key-schema" } else { "--schema" };
         return Err(format!(
@@ -107,9 +113,9 @@ fn part(
         ));
     }
     if !has_schema {
-        return bytes(object, name);
+        return bytes(object, names);
     }
-    if object.contains_key(&format!("{name}_base64")) {
+    if object.contains_key(encoded_name) {
         return Err(format!("the {name} is in base64, but encoding with a schema requires JSON"));
     }
     // A null that was decoded had a payload, and must not become a tombstone.
@@ -119,11 +125,17 @@ fn part(
 
 /// What stands under `name`, or in base64 under `name_base64`; `None` when neither is there. Whatever
 /// is neither text nor null counts as the JSON that it is.
-fn bytes(object: &Object<'_>, name: &str) -> Result<Option<Option<Vec<u8>>>, String> {
-    if let Some(encoded) = object.get(&format!("{name}_base64")) {
+fn bytes(
+    object: &Object<'_>,
+    [name, encoded_name, _]: Names,
+) -> Result<Option<Option<Vec<u8>>>, String> {
+    if let Some(encoded) = object.get(encoded_name) {
         let text = serde_json::from_str::<String>(encoded.get()).ok();
         let decoded = text.and_then(|text| BASE64_STANDARD.decode(text).ok());
-        return decoded.map(Some).map(Some).ok_or(format!("{name}_base64 is not valid base64"));
+        return decoded
+            .map(Some)
+            .map(Some)
+            .ok_or_else(|| format!("{encoded_name} is not valid base64"));
     }
     let text = match object.get(name).map(|json| json.get()) {
         None => return Ok(None),
@@ -144,8 +156,8 @@ fn headers(object: &Object<'_>) -> Result<Vec<OwnedHeader>, String> {
     let list: Option<Vec<Object<'_>>> =
         serde_json::from_str(text_of(object, "headers")).map_err(|_| wrong())?;
     let header = |header: &Object<'_>| {
-        let key = bytes(header, "key")?.flatten().ok_or_else(wrong)?;
-        match bytes(header, "value")? {
+        let key = bytes(header, KEY)?.flatten().ok_or_else(wrong)?;
+        match bytes(header, VALUE)? {
             // A misspelt name would make the value null.
             None if header.keys().any(|name| name != "key" && name != "key_base64") => Err(wrong()),
             value => Ok((key, value.flatten())),

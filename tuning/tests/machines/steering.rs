@@ -81,5 +81,5 @@ fn received_packets_are_steered_only_to_the_cpus_of_the_interrupts() {
     let tree = host_with(21);
     assert!(wanted(&tree, "rps_cpus").is_empty(), "each of these CPUs has a queue");
     set(&tree, "rx-3/rps_cpus", &CpuSet::from_iter(0..16));
-    assert_eq!(wanted(&tree, "rps_cpus"), [[]]);
+    assert_eq!(wanted(&tree, "rps_cpus"), [[0_usize; 0]]);
 }

@@ -28,6 +28,10 @@ pub(super) const RETRY: Duration = Duration::from_secs(1);
 /// Its markers may be stalled, and the responses to other producers would wait behind that request.
 pub const TURN_WAIT_MAX: Duration = Duration::from_millis(25);
 
+/// Nor is the next one, after a transaction whose end took this long. A slow partition would hold up
+/// those responses again with each transaction.
+const SLOW_MARKERS: Duration = Duration::from_millis(10);
+
 /// A transactional id. See [`Entry::assert_consistent`] for what always holds between two events.
 #[derive(Debug)]
 pub(super) struct Entry {
@@ -40,6 +44,7 @@ pub(super) struct Entry {
     waiting: Vec<RequestToken>,
     /// The append of the last change.
     append: Option<AppendId>,
+    had_slow_markers: bool,
 }
 
 impl Entry {
@@ -176,32 +181,10 @@ impl Transactions {
     pub fn add(&mut self, request: AddRequest, now: Now) -> Effects {
         let mut effects = Effects::default();
         match self.find(&request.transactional_id) {
-            Ok(id) => match self.follow_completion(&id, &request, now) {
-                Some(next) => self.store(&id, next, Cause::Add(request), now, &mut effects),
-                None => self.change(&id, Cause::Add(request), None, now, &mut effects),
-            },
+            Ok(id) => self.change(&id, Cause::Add(request), None, now, &mut effects),
             Err(error) => effects.answers.push(Response::Add(request.token, Err(error))),
         }
         effects
-    }
-
-    /// Returns the next transaction, if it can begin while the completion of the last one is still
-    /// being written. All its markers are written by then, and each record has the whole state of
-    /// its id. So the later record replaces the earlier one, whether or not that is stored.
-    fn follow_completion(
-        &mut self,
-        id: &Rc<str>,
-        request: &AddRequest,
-        now: Now,
-    ) -> Option<Box<Transaction>> {
-        let entry = self.entries.get_mut(id).expect("the caller knows the transactional id");
-        let (transaction, config) = (entry.completing()?, &self.config);
-        let at = Situation { transaction, is_changing: false, new_id: None, config, now };
-        let Ok(Decision::Become(next)) = request.decide(at) else { return None };
-        entry.change = None;
-        let AppendId(number) = entry.append.take().expect("a decided change has its append");
-        self.awaited.insert(number, Awaited::Replaced);
-        Some(next)
     }
 
     /// For a request that has met CONCURRENT_TRANSACTIONS. Responds with an empty [`Response::Add`]
@@ -216,7 +199,8 @@ impl Transactions {
                 Some(Change::Undecided(_) | Change::Expiring) => return false,
             };
             let age = Duration::from_millis(now.wall_clock_ms.abs_diff(updated_ms));
-            !entry.transaction.is_new() && (age < TURN_WAIT_MAX || !entry.is_changing())
+            let ends_soon = age < TURN_WAIT_MAX && !entry.had_slow_markers;
+            !entry.transaction.is_new() && (ends_soon || !entry.is_changing())
         };
         match self.entries.get_mut(transactional_id).filter(is_recent) {
             Some(entry) => {
@@ -371,8 +355,14 @@ impl Transactions {
         if is_open(&transaction) {
             self.open.insert(id.clone());
         }
-        let entry =
-            Entry { transaction, change: None, wake_at: None, waiting: Vec::new(), append: None };
+        let entry = Entry {
+            transaction,
+            change: None,
+            wake_at: None,
+            waiting: Vec::new(),
+            append: None,
+            had_slow_markers: false,
+        };
         let before = self.entries.insert(id, entry);
         assert!(before.is_none(), "a transactional id is made once");
     }
@@ -387,8 +377,12 @@ impl Transactions {
         effects: &mut Effects,
     ) {
         let entry = self.entries.get_mut(id).expect("the caller knows the transactional id");
-        let transaction = &entry.transaction;
-        let (is_changing, config) = (entry.is_changing(), &self.config);
+        // The next transaction need not wait for the record of the last one's completion. All
+        // markers are written, and each record has the whole state of its id. So the later record
+        // replaces the earlier one, whether or not that is stored.
+        let completed = entry.completing().filter(|_| matches!(cause, Cause::Add(_)));
+        let (transaction, config) = (completed.unwrap_or(&entry.transaction), &self.config);
+        let is_changing = entry.is_changing() && completed.is_none();
         match cause.decide(Situation { transaction, is_changing, new_id, config, now }) {
             Err(error) => {
                 if let (Cause::Add(_), TransactionError::TransactionAbortable) = (&cause, error) {
@@ -403,7 +397,17 @@ impl Transactions {
                 let request = self.expect_report(Awaited::ProducerId(id.clone()));
                 effects.producer_ids.push(ProducerIdRequest(request));
             }
-            Ok(Decision::Become(next)) => self.store(id, next, cause, now, effects),
+            Ok(Decision::Become(next)) => {
+                if completed.is_some() {
+                    let append = entry.append.take().expect("a decided change has its append");
+                    self.awaited.insert(append.0, Awaited::Replaced);
+                    entry.change = None;
+                } else if matches!(cause, Cause::Marked) {
+                    let took_ms = now.wall_clock_ms.abs_diff(transaction.updated_ms);
+                    entry.had_slow_markers = Duration::from_millis(took_ms) >= SLOW_MARKERS;
+                }
+                self.store(id, next, cause, now, effects);
+            }
         }
     }
 
@@ -477,8 +481,10 @@ impl Transactions {
                 self.go_on(id, now, effects);
             }
             Err(error) => {
+                // This addition may have replaced a completion that nothing was wrong with.
+                let is_overdue = matches!(cause, Cause::Add(_)) && entry.is_changing();
                 effects.answers.extend(cause.answer(Err(error.into())));
-                self.rest(id, now.instant + RETRY, now);
+                self.rest(id, if is_overdue { now.instant } else { now.instant + RETRY }, now);
             }
         }
         if let Some(entry) = self.entries.get_mut(id) {

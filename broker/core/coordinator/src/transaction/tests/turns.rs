@@ -13,7 +13,7 @@ impl Shell {
     }
 
     /// Writes the markers, and leaves the record of the completion under way.
-    fn mark(&mut self) {
+    fn mark_all(&mut self) {
         let markers = self.markers.pop().expect("a transaction is prepared");
         let effects = self.transactions.marked(markers.id, &markers.partitions, self.now);
         self.take(effects);
@@ -33,7 +33,7 @@ fn the_last_marker_wakes_the_next_transaction() {
     let (mut shell, _) = prepared();
     let turn = shell.await_turn();
     assert!(!shell.answers.contains_key(&turn));
-    shell.mark();
+    shell.mark_all();
     assert_eq!(shell.added(turn), Ok(()));
 }
 
@@ -43,6 +43,32 @@ fn nobody_waits_for_stalled_markers() {
     shell.advance(TURN_WAIT_MAX.as_millis() as u64);
     let turn = shell.await_turn();
     assert_eq!(shell.added(turn), TOO_EARLY);
+}
+
+#[test]
+fn a_producer_does_not_wait_again_until_its_markers_have_been_prompt() {
+    let (mut shell, mut producer) = prepared();
+    for (markers_ms, waits) in [(20, false), (1, true)] {
+        shell.advance(markers_ms);
+        shell.complete();
+        shell.add(producer, &["orders/0"]).unwrap();
+        producer = shell.commit(producer).unwrap();
+        let turn = shell.await_turn();
+        assert_eq!(shell.answers.contains_key(&turn), !waits);
+    }
+}
+
+/// With CONCURRENT_TRANSACTIONS, it would be told to repeat its request at once, without end.
+#[test]
+fn a_fenced_producer_learns_that_while_the_completion_is_written() {
+    let mut shell = Shell::new();
+    let old = shell.open(&["orders/0"]);
+    shell.commit(old).unwrap();
+    shell.mark_all();
+    let token = shell.send_add(old, &["orders/0"]);
+    assert_eq!(shell.added(token), Err(TransactionError::ProducerFenced));
+    shell.settle();
+    assert_eq!(shell.state(), TransactionState::CompleteCommit);
 }
 
 #[test]
@@ -56,7 +82,7 @@ fn a_waiting_request_learns_that_the_coordinator_has_moved() {
 #[test]
 fn the_next_transaction_is_written_together_with_the_completion() {
     let (mut shell, next) = prepared();
-    shell.mark();
+    shell.mark_all();
     let token = shell.send_add(next, &["orders/1"]);
     assert_eq!(shell.appends.len(), 2);
     shell.settle();
@@ -69,7 +95,7 @@ fn the_next_transaction_is_written_together_with_the_completion() {
 #[test]
 fn the_next_transaction_does_not_need_the_record_of_the_completion() {
     let (mut shell, next) = prepared();
-    shell.mark();
+    shell.mark_all();
     let token = shell.send_add(next, &["orders/1"]);
     shell.fail(AppendError::Unavailable);
     shell.settle();
@@ -82,13 +108,13 @@ fn the_next_transaction_does_not_need_the_record_of_the_completion() {
 #[test]
 fn a_commit_is_completed_again_if_the_next_transaction_could_not_be_stored() {
     let (mut shell, next) = prepared();
-    shell.mark();
+    shell.mark_all();
     let token = shell.send_add(next, &["orders/1"]);
     shell.fail(AppendError::Unavailable);
     shell.fail(AppendError::Unavailable);
     assert_eq!(shell.added(token), Err(TransactionError::CoordinatorNotAvailable));
     assert_eq!(shell.add(next, &["orders/1"]), TOO_EARLY);
-    shell.advance(coordinator::RETRY.as_millis() as u64);
+    shell.advance(1);
     shell.complete();
     assert_eq!(shell.state(), TransactionState::CompleteCommit);
     assert_eq!(shell.add(next, &["orders/1"]), Ok(()));

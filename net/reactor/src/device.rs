@@ -133,8 +133,10 @@ pub struct Operation<'a> {
     began: Instant,
     /// For a commit: its size, and whether the scheduler knows of it.
     commit: Option<(usize, bool)>,
-    /// For a sampled commit: the shard's CPU time when it began.
+    /// For some commits: the shard's CPU time when it began.
     cpu_time: Option<Duration>,
+    /// Whether it counts for the verdict on the device's speed.
+    is_weighed: bool,
 }
 
 /// See [`Device::begin_syncs`].
@@ -211,8 +213,8 @@ impl Device {
         }
         operation.commit = Some((bytes, is_reported));
         // Reading the CPU time is a system call.
-        let needs_cpu_time =
-            is_sampled && bytes <= SMALL_COMMIT_BYTES || is_reported && self.0.has_background.get();
+        operation.is_weighed = is_sampled && bytes <= SMALL_COMMIT_BYTES;
+        let needs_cpu_time = operation.is_weighed || is_reported && self.0.has_background.get();
         operation.cpu_time = needs_cpu_time.then(|| self.0.reactor.cpu_time());
         operation
     }
@@ -229,7 +231,7 @@ impl Device {
         progress.in_flight += 1;
         cell.set((progress, if progress.in_flight == 1 { began } else { since }));
         self.0.began_operation.notify_all();
-        Operation { device: self, lane, began, commit: None, cpu_time: None }
+        Operation { device: self, lane, began, commit: None, cpu_time: None, is_weighed: false }
     }
 
     /// Names `work` in the records of slow commits, on all shards, until the result is dropped.
@@ -457,7 +459,8 @@ impl Drop for Operation<'_> {
             }
         });
         if is_reported {
-            handle.scheduler.commit_ended(now, bytes, self.device.took(took, self.cpu_time));
+            let took = self.device.took(took, self.cpu_time);
+            handle.scheduler.commit_ended(now, bytes, took, self.is_weighed);
         }
     }
 }

@@ -16,7 +16,7 @@ use crate::buffer::DirectBuffer;
 use crate::combine::LocalFuture;
 use crate::host::Space;
 use crate::linux::{
-    OpenFile, has_other_descriptors, has_pages, is_counted, needs_file_syncs, shrink,
+    OpenFile, ask_cachestat, has_other_descriptors, has_pages, needs_file_syncs, shrink,
 };
 use crate::metadata::{DirEntry, FileId, Metadata, OpenOptions, Unread};
 use crate::part::FileRange;
@@ -455,7 +455,7 @@ impl File {
     /// Like [`File::has_pages`], but `None` where that would take the lock.
     pub fn try_has_pages(&self, offset: u64, len: usize) -> Option<bool> {
         match self.descriptor() {
-            Some(file) => is_counted(&file.fd, offset, len as u64).unwrap_or(Some(false)),
+            Some(file) => ask_cachestat(&file.fd, offset, len as u64).unwrap_or(Some(false)),
             None => Some(self.has_pages(offset, len)),
         }
     }

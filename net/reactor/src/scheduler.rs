@@ -176,10 +176,12 @@ impl Scheduler {
         self.is_fast.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn commit_ended(&self, now: Instant, bytes: usize, took: Took) {
+    pub(crate) fn commit_ended(&self, now: Instant, bytes: usize, took: Took, is_weighed: bool) {
         let State { estimate, pacing, budget, .. } = &mut *self.lock();
+        if is_weighed {
+            estimate.weigh(took.elapsed, took.computed.unwrap_or_default());
+        }
         if bytes <= SMALL_COMMIT_BYTES {
-            took.computed.into_iter().for_each(|computed| estimate.weigh(took.elapsed, computed));
             estimate.small_commit_ended(took.elapsed);
         } else {
             estimate.large_commit_ended(took.elapsed);
@@ -221,7 +223,7 @@ mod tests {
         for &(bytes, took_us) in commits {
             let took = Took { elapsed: Duration::from_micros(took_us), computed: None };
             scheduler.lock().pacing.commit_began(Instant::default());
-            scheduler.commit_ended(Instant::default(), bytes, took);
+            scheduler.commit_ended(Instant::default(), bytes, took, false);
         }
         scheduler.lock().estimate.queue_limit()
     }
@@ -247,7 +249,7 @@ mod tests {
                 now = now + elapsed;
                 scheduler.lock().admit_read(now, 1);
                 scheduler.lock().pacing.commit_began(now);
-                scheduler.commit_ended(now, 4096, Took { elapsed, computed: Some(elapsed) });
+                scheduler.commit_ended(now, 4096, Took { elapsed, computed: Some(elapsed) }, true);
             }
             assert_eq!(scheduler.lock().background_rate() < at_start, is_lowered);
         }

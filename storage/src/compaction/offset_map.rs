@@ -6,8 +6,8 @@
 //! `SkimpyOffsetMap`: a client could make such a pair. SipHash is keyed, and each round draws a
 //! secret key. A pair is then a matter of chance alone, below 2⁻⁷⁰ for a billion keys.
 //!
-//! A lookup costs a digest and a cache miss. So the map also keeps a bit for each offset that a later
-//! one has replaced, and the records of the dirty part need no second lookup.
+//! A lookup costs a digest and a cache miss. So the map also keeps a bit for each offset that a
+//! later one has replaced, and the records of the dirty part need no second lookup.
 
 use std::hash::Hasher;
 use std::hint::black_box;

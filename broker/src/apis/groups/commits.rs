@@ -95,7 +95,7 @@ fn resolve<'a>(
 }
 
 impl Valid {
-    /// Takes the commits of the partitions that exist, and adds an entry to `errors` for each commit.
+    /// Takes the commits of the partitions that exist, and adds an entry to `errors` for each.
     fn add<'a>(
         &mut self,
         (image, topic): (&ClusterImage, &Topic),

@@ -106,8 +106,8 @@ pub(super) async fn ask(
     coordinators::call(shard, of, id, job, ()).await
 }
 
-/// Adds partitions to a transaction. A producer's next transaction usually arrives while the markers
-/// of its last one are being written, and waits for those.
+/// Adds partitions to a transaction. A producer's next transaction usually arrives while the
+/// markers of its last one are being written, and waits for those.
 pub(super) async fn add(shard: &Rc<Shard>, request: AddRequest) -> Result<(), ErrorCode> {
     let (id, deadline) = (&request.transactional_id, shard.reactor.now() + TURN_WAIT_MAX);
     loop {

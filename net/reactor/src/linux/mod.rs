@@ -40,7 +40,7 @@ pub(crate) use process::{
     ThreadUsage, keep_freed_memory, monotonic, process_cpu_time, seed, thread_cpu_time, thread_id,
     thread_usage, wall_clock_ms,
 };
-pub(crate) use residency::{has_pages, is_counted, is_resident};
+pub(crate) use residency::{ask_cachestat, has_pages, is_resident};
 pub use signal::termination_requested;
 pub(crate) use signal::watch_termination;
 pub(crate) use socket::ReservedSocket;

@@ -40,7 +40,7 @@ struct Counts {
 /// system cannot tell, or while a write holds the lock that sendfile(2) would wait for.
 pub(crate) fn is_resident(file: &OwnedFd, offset: u64, len: u64) -> io::Result<bool> {
     let last = offset + len - 1;
-    match is_counted(file, offset, len)? {
+    match ask_cachestat(file, offset, len)? {
         Some(false) => Ok(false),
         // Pages count while they are being read, and complete in about their order.
         Some(true) => can_read(file, [last]),
@@ -50,14 +50,14 @@ pub(crate) fn is_resident(file: &OwnedFd, offset: u64, len: u64) -> io::Result<b
 
 /// Like [`is_resident`], but pages count while they are being read. This starts no read-ahead.
 pub(crate) fn has_pages(file: &OwnedFd, offset: u64, len: u64) -> io::Result<bool> {
-    match is_counted(file, offset, len)?.map_or_else(|| map(file, offset, len), Ok) {
+    match ask_cachestat(file, offset, len)?.map_or_else(|| map(file, offset, len), Ok) {
         Err(error) if is_any(&error, &[libc::EOPNOTSUPP, libc::ENODEV]) => Ok(false),
         has_pages => has_pages,
     }
 }
 
 /// Like [`has_pages`], and `None` without cachestat(2).
-pub(crate) fn is_counted(file: &OwnedFd, offset: u64, len: u64) -> io::Result<Option<bool>> {
+pub(crate) fn ask_cachestat(file: &OwnedFd, offset: u64, len: u64) -> io::Result<Option<bool>> {
     static IS_UNKNOWN: AtomicBool = AtomicBool::new(false);
     if IS_UNKNOWN.load(Ordering::Relaxed) {
         return Ok(None);

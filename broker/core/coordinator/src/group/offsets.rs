@@ -78,7 +78,7 @@ impl CommitPartition {
     }
 }
 
-/// The valid offsets that follow each other in a commit, and are of one topic. There is at least one.
+/// The valid offsets that follow each other in a commit, and are of one topic. Never empty.
 #[derive(Debug)]
 pub(super) struct TopicCommit {
     pub(super) topic: Arc<str>,

@@ -7,7 +7,8 @@ use ringlane_batch::TopicId;
 
 use super::metadata::Metadata;
 use super::modern::{
-    AnyGroup, Context, Identity, Kind, Member, ModernGroup, TopicNames, without_epochs,
+    AnyGroup, Context, Identity, Kind, Member, ModernGroup, TopicNames, heartbeat_interval_ms,
+    without_epochs,
 };
 
 /// Partitions by topic.
@@ -43,7 +44,7 @@ impl HeartbeatResponse {
         let current = &group.members()[identity.member_id].current;
         Self {
             member_epoch: current.epoch,
-            heartbeat_interval_ms: group.heartbeat_interval_ms(identity.member_id, cx),
+            heartbeat_interval_ms: heartbeat_interval_ms(group, identity.member_id, cx),
             assignment: (has_changed || is_full || is_behind)
                 .then(|| without_epochs(&current.assigned)),
         }

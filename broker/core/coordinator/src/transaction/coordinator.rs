@@ -28,8 +28,8 @@ pub(super) const RETRY: Duration = Duration::from_secs(1);
 /// Its markers may be stalled, and the responses to other producers would wait behind that request.
 pub const TURN_WAIT_MAX: Duration = Duration::from_millis(25);
 
-/// Nor is the next one, after a transaction whose end took this long. A slow partition would hold up
-/// those responses again with each transaction.
+/// Nor is the next one, after a transaction whose end took this long. A slow partition would hold
+/// up those responses again with each transaction.
 const SLOW_MARKERS: Duration = Duration::from_millis(10);
 
 /// A transactional id. See [`Entry::assert_consistent`] for what always holds between two events.

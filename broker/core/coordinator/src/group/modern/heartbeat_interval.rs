@@ -16,13 +16,16 @@ const UNSETTLED: Duration = Duration::from_secs(2);
 /// A large group sends no more heartbeats than this in a millisecond.
 const HEARTBEATS_PER_MS_MAX: usize = 2;
 
-impl<K: Kind> ModernGroup<K> {
-    pub(crate) fn heartbeat_interval_ms(&self, member_id: &str, cx: &Context<'_>) -> i32 {
-        let age = self.changed_at.map_or(Duration::MAX, |at| cx.now.instant - at);
-        let is_waiting = !self.members[member_id].is_reconciled_to(self.epoch);
-        let short_ms = (is_waiting || age < UNSETTLED).then(|| short_ms(age, self.members.len()));
-        cx.settings.heartbeat_interval_ms.min(short_ms.unwrap_or(i32::MAX))
-    }
+pub(crate) fn heartbeat_interval_ms<K: Kind>(
+    group: &ModernGroup<K>,
+    member_id: &str,
+    cx: &Context<'_>,
+) -> i32 {
+    let (members, age) =
+        (group.members(), group.changed_at.map_or(Duration::MAX, |at| cx.now.instant - at));
+    let is_waiting = !members[member_id].is_reconciled_to(group.epoch);
+    let short_ms = (is_waiting || age < UNSETTLED).then(|| short_ms(age, members.len()));
+    cx.settings.heartbeat_interval_ms.min(short_ms.unwrap_or(i32::MAX))
 }
 
 fn short_ms(age: Duration, members: usize) -> i32 {

@@ -23,6 +23,7 @@ mod subscriptions;
 pub(crate) use any_group::AnyGroup;
 pub(crate) use context::Context;
 pub(crate) use group::ModernGroup;
+pub(crate) use heartbeat_interval::heartbeat_interval_ms;
 pub(crate) use kind::{Kind, Plan, RecordTypes, Targets};
 pub(crate) use load::load;
 pub(crate) use member::{

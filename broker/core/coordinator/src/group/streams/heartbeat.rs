@@ -19,7 +19,9 @@ use crate::group::coordinator::Groups;
 use crate::group::error::Error;
 use crate::group::events::{self, Written};
 use crate::group::metadata::StreamsSettings;
-use crate::group::modern::{Context, JOIN_EPOCH, Member, ModernGroup, without_epochs};
+use crate::group::modern::{
+    Context, JOIN_EPOCH, Member, ModernGroup, heartbeat_interval_ms, without_epochs,
+};
 
 type Group = ModernGroup<Streams>;
 
@@ -59,7 +61,7 @@ fn stay(group: &mut Group, request: &Heartbeat, cx: &mut Context<'_>) -> Result<
             _ => BTreeMap::new(),
         },
         epoch: member.current.epoch,
-        heartbeat_interval_ms: group.heartbeat_interval_ms(id, cx),
+        heartbeat_interval_ms: heartbeat_interval_ms(group, id, cx),
         task_offset_interval_ms: settings.task_offset_interval_ms,
         acceptable_recovery_lag: settings.acceptable_recovery_lag,
         tasks: sends_tasks.then(|| without_epochs(&member.current.assigned)),

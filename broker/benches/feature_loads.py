@@ -2,9 +2,10 @@
 
 Each has a name, and a function that runs it and returns how many of its units it has done.
 """
+import itertools
 import random
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 
 from harness import batches, wait_until
 from harness.protocol import Connection, Values
@@ -14,9 +15,9 @@ CODECS = ["gzip", "snappy", "lz4", "zstd"]
 # So many records of 200 bytes fill a batch of 16 KiB, and one of 512 KiB.
 SMALL, LARGE = 75, 2400
 TIMEOUT_S = 300
-SETTINGS = ["log.cleaner.backoff.ms=100", "log.cleaner.dedupe.buffer.size=4194304",
-            "log.message.timestamp.after.max.ms=7200000", "offsets.topic.num.partitions=1",
-            "transaction.state.log.num.partitions=1"]
+COMPACTION = ["log.cleaner.backoff.ms=100", "log.cleaner.dedupe.buffer.size=4194304",
+              "log.message.timestamp.after.max.ms=7200000"]
+COORDINATORS = ["offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1"]
 
 
 class Client:
@@ -40,7 +41,7 @@ class Client:
         return response
 
     def create(self, name: str, partitions: int = 1, configs: Values | None = None) -> str:
-        topic = {"name": name, "num_partitions": partitions, "replication_factor": 1,
+        topic = {"name": name, "num_partitions": partitions, "replication_factor": 1, "assignments": [],
                  "configs": [{"name": key, "value": value} for key, value in (configs or {}).items()]}
         self.call("CreateTopics", {"topics": [topic], "timeout_ms": 1000 * TIMEOUT_S}, 7)
         return name
@@ -57,7 +58,8 @@ class Client:
 
     def first_batch(self, topic: str) -> bytes:
         wanted = [{"topic": topic, "partitions": [{"partition": 0, "partition_max_bytes": 1}]}]
-        data: bytes = self.call("Fetch", {"topics": wanted}, 12)["responses"][0]["partitions"][0]["records"]
+        request = {"topics": wanted, "forgotten_topics_data": []}
+        data: bytes = self.call("Fetch", request, 12)["responses"][0]["partitions"][0]["records"]
         return data[: batches.decode(data)[0].size]
 
     def batch(self, count: int, codec: str) -> bytes:
@@ -153,8 +155,7 @@ def compactions(client: Client, runs: int) -> Iterator[Load]:
     yield "compaction with lz4", compactor("lz4")
 
 
-def feature_loads(port: int, runs: int) -> Iterator[Load]:
-    """Each load may be run `runs` times."""
-    client = Client(port)
-    for loads in (compactions(client, runs), commits(client), searches(client), transactions(client), produces(client)):
-        yield from loads
+def suites(runs: int) -> list[tuple[list[str], Callable[[Client], Iterable[Load]]]]:
+    """Returns the settings of a new broker, and its loads. Each may be run `runs` times."""
+    return [([], produces), (COORDINATORS, lambda it: itertools.chain(commits(it), transactions(it), searches(it))),
+            (COMPACTION, lambda it: compactions(it, runs))]

@@ -334,6 +334,7 @@ impl Segment {
             history: None,
             disk_read_bytes: None,
             counted_page: Default::default(),
+            is_search: Default::default(),
             pages: None,
             buffered_from: self.file_len(),
             floor: 0,

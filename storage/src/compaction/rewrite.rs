@@ -270,6 +270,7 @@ impl Round<'_> {
             history: None,
             disk_read_bytes: None,
             counted_page: Default::default(),
+            is_search: Default::default(),
             pages: None,
             searches: Rc::default(),
             files: files.clone(),

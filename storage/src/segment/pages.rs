@@ -69,8 +69,22 @@ impl SegmentPages {
     /// Like [`File::read_cached`], and notes what the drive reads. That includes the missing bytes,
     /// which the caller reads next.
     pub(crate) fn read_cached(&self, file: &File, at: u64, len: usize) -> io::Result<CachedRead> {
+        let is_counted = len >= COUNTED_BYTES_MIN || self.has_unchecked(at..at + len as u64);
+        self.read(file, at, len, is_counted)
+    }
+
+    /// Like [`Self::read_cached`], but never counts the readahead of a short read.
+    pub(crate) fn read_for_search(
+        &self,
+        file: &File,
+        at: u64,
+        len: usize,
+    ) -> io::Result<CachedRead> {
+        self.read(file, at, len, len >= COUNTED_BYTES_MIN)
+    }
+
+    fn read(&self, file: &File, at: u64, len: usize, is_counted: bool) -> io::Result<CachedRead> {
         let (end, read) = (at + len as u64, |file: &File| file.read_cached(at, len));
-        let is_counted = len >= COUNTED_BYTES_MIN || self.has_unchecked(at..end);
         let (bytes, started) =
             if is_counted { file.count_readahead(read) } else { (read(file), 0) };
         let bytes = bytes?;

@@ -153,6 +153,9 @@ pub(crate) struct Source {
     pub(crate) disk_read_bytes: Option<Rc<Cell<u64>>>,
     /// The page in which the last counted read ended.
     pub(crate) counted_page: Cell<Option<u64>>,
+    /// Whether its short reads lead up to no long one, as in a search by time. The little
+    /// readahead that they start in cached bytes is then not worth counting.
+    pub(crate) is_search: Cell<bool>,
     pub(crate) base: Offset,
     /// No offset of the segment reaches this.
     pub(crate) end: Offset,
@@ -244,6 +247,7 @@ impl Source {
         // Only the first read of a page starts readahead, and a walk reads many headers in each.
         let is_repeated = self.counted_page.replace(last) == first && first == last;
         let CachedRead { bytes, drive_bytes } = match self.pages.as_ref().filter(|_| !is_repeated) {
+            Some((_, pages)) if self.is_search.get() => pages.read_for_search(file, at, len)?,
             Some((_, pages)) => pages.read_cached(file, at, len)?,
             None => CachedRead { bytes: file.read_cached(at, len)?, drive_bytes: 0 },
         };

@@ -274,6 +274,7 @@ fn first_in_segment(
         };
         loop {
             let search = async |source: &Source| {
+                source.is_search.set(true);
                 let first = locate(source, from).await?;
                 if unchecked.is_some_and(|entry| !first.is_some_and(|it| is_named_by(&it, &entry)))
                 {

@@ -8,15 +8,15 @@ use std::time::Duration;
 
 use clap::Args;
 use ringlane::descriptors::Descriptors;
-use ringlane::server::Broker;
+use ringlane::server::{Broker, Process, RecentWarnings};
+use ringlane_client::support::Host;
 use ringlane_command::failure::Failure;
 use ringlane_command::output;
-use ringlane_config::loggers::LogFilter;
 use ringlane_config::{BrokerConfig, Loaded, SECURITY_SETTINGS, Setting};
 use ringlane_reactor::requirements::{kernel_release, untested_kernel_warning};
 use ringlane_reactor::{
-    Driver, Severity, ShardConfig, choose_driver, memory_limit, open_files_max, read_to_string,
-    run_shards_with_workers, termination_requested,
+    Driver, Severity, ShardConfig, allowed_cpus, choose_driver, cpu_quota, memory_limit,
+    open_files_max, read_to_string, run_shards_with_workers, termination_requested,
 };
 use ringlane_tuning::{Root, numa_node_of};
 use tracing::{debug, info, warn};
@@ -89,13 +89,21 @@ impl Start {
             // From here on a request to end is kept until the broker can follow it.
             let _ = termination_requested();
         }
-        let (last_lines, log_filter) = logging::log_to_stderr()?;
+        let warnings = RecentWarnings::default();
+        let (last_lines, log_filter) = logging::log_to_stderr(warnings.clone())?;
+        let host = Host {
+            kernel: kernel_release(),
+            architecture: std::env::consts::ARCH.into(),
+            cpus: allowed_cpus().len(),
+            cpu_quota: cpu_quota(),
+            memory_bytes: memory_limit(),
+        };
         // Each invalid setting has a line of its own.
-        logging::finish(last_lines, self.serve(log_filter))
+        logging::finish(last_lines, self.serve(Process { log_filter, warnings, host }))
             .map_err(|reason| Failure::Lines(reason.lines().map(String::from).collect()))
     }
 
-    fn serve(&self, log_filter: LogFilter) -> Result<(), String> {
+    fn serve(&self, process: Process) -> Result<(), String> {
         if self.check {
             return preflight::run(self).map_err(|failure| failure.to_string());
         }
@@ -150,7 +158,7 @@ impl Start {
         let nodes = placement.nodes();
         let heaps = super::allocator::reserve_heaps(&nodes, memory_limit);
         let broker = Broker::new(config, listeners, shards, descriptors, on_ready)
-            .with_log_filter(log_filter)
+            .with_process(process)
             .with_numa_nodes(&nodes, &directory_nodes)
             .with_commit(super::version::COMMIT);
         let worker_cpus = placement.plan.worker_cpus.clone();

@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 use ringlane_acl::Principal;
 use ringlane_batch::PartitionIndex;
+use ringlane_client::load::OTHER;
 use ringlane_sorted::SortedMap;
 
 use crate::partition::PartitionKey;
@@ -28,6 +29,9 @@ pub(crate) const ANY_PARTITION: PartitionIndex = PartitionIndex(-1);
 
 /// A longer client id is truncated.
 const CLIENT_ID_BYTES_MAX: usize = 200;
+
+/// A table of clients that is full still has room for so many users.
+const USERS_MAX: usize = 10_000;
 
 /// What [`ringlane_client::load::Rates`] describes, as counts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -87,6 +91,21 @@ fn entry<K: Ord, V: Default>(
 ) -> &mut V {
     let has_room = table.len() < keys_max || table.contains_key(&key);
     table.entry(key.filter(|_| has_room)).or_default()
+}
+
+/// Returns the key under which `table` counts a client. Clients choose their ids, so beyond
+/// `keys_max` the id is dropped first: one team must not make the bytes of others anonymous.
+fn client_key<V>(
+    table: &SortedMap<Option<ClientKey>, V>,
+    key: Option<ClientKey>,
+    keys_max: usize,
+) -> Option<ClientKey> {
+    if table.len() < keys_max || table.contains_key(&key) {
+        return key;
+    }
+    let user = key.map(|key| ClientKey { client_id: OTHER.into(), ..key });
+    let has_room = table.len() < keys_max + USERS_MAX || table.contains_key(&user);
+    user.filter(|_| has_room)
 }
 
 /// Like [`entry`]. Beyond `keys_max` it has room for a quarter as many whole topics.

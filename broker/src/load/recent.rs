@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use ringlane_sorted::SortedMap;
 
-use super::{ClientKey, ClientTraffic, PartitionKey, Traffic, entry, partition_entry};
+use super::{ClientKey, ClientTraffic, PartitionKey, Traffic, client_key, partition_entry};
 
 pub(super) const PARTITIONS_MAX: usize = 4096;
 pub(super) const CLIENTS_MAX: usize = 2048;
@@ -79,12 +79,12 @@ impl Recent {
 
     #[cold]
     fn find(&mut self, (key, host): (ClientKey, IpAddr)) -> usize {
-        let clients = &mut self.clients;
-        let has_room = self.slots.len() < CLIENTS_MAX;
-        *entry(&mut self.slots, Some(key.clone()), CLIENTS_MAX).get_or_insert_with(|| {
-            let counts = ClientTraffic { host: has_room.then_some(host), ..Default::default() };
-            clients.push((has_room.then_some(key), counts));
-            clients.len() - 1
+        let key = client_key(&self.slots, Some(key), CLIENTS_MAX);
+        *self.slots.entry(key.clone()).or_default().get_or_insert_with(|| {
+            let counts =
+                ClientTraffic { host: key.is_some().then_some(host), ..Default::default() };
+            self.clients.push((key, counts));
+            self.clients.len() - 1
         })
     }
 

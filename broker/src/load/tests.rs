@@ -51,6 +51,22 @@ fn a_flood_of_client_ids_is_bounded_and_still_counted() {
 }
 
 #[test]
+fn clients_beyond_the_bound_still_count_for_their_user() {
+    let (mut recent, mut totals) = (Recent::default(), Totals::default());
+    (0..5000).for_each(|id| request(&mut recent, &mut None, &id.to_string()));
+    let user = |number| Principal::user(&format!("{number:05}"));
+    for number in 0..2 * USERS_MAX {
+        let client = (ClientKey::new(&user(number), "late"), Ipv4Addr::LOCALHOST.into());
+        recent.client(&mut None, || client).produced_bytes += 7;
+    }
+    totals.add(&recent.take(), at(0));
+    let clients = totals.clients();
+    let first = Some(ClientKey::new(&user(0), OTHER));
+    assert!(clients.contains(&(first, Traffic { produced_bytes: 7, ..Default::default() })));
+    assert_eq!(clients.len(), totals::CLIENTS_MAX + USERS_MAX + 1);
+}
+
+#[test]
 fn partitions_beyond_the_bound_still_count_for_their_topic() {
     let (mut recent, mut totals) = (Recent::default(), Totals::default());
     (0..10_000).for_each(|index| recent.partition((TOPIC, PartitionIndex(index))).requests += 1);

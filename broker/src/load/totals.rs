@@ -7,7 +7,7 @@ use ringlane_batch::TopicId;
 use ringlane_reactor::Instant;
 use ringlane_sorted::SortedMap;
 
-use super::{ClientKey, Counted, Traffic, entry};
+use super::{ClientKey, Counted, Traffic, client_key, entry};
 
 const TOPICS_MAX: usize = 5000;
 pub(super) const CLIENTS_MAX: usize = 1000;
@@ -28,7 +28,8 @@ impl Totals {
             *entry(&mut self.topics, key.map(|(topic, _)| topic), TOPICS_MAX) += *traffic;
         }
         for (key, client) in &counted.clients {
-            let (total, seen_at) = entry(&mut self.clients, key.clone(), CLIENTS_MAX);
+            let key = client_key(&self.clients, key.clone(), CLIENTS_MAX);
+            let (total, seen_at) = self.clients.entry(key).or_default();
             *total += client.traffic;
             *seen_at = now;
         }

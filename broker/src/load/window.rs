@@ -10,7 +10,9 @@ use ringlane_client::load::{ROWS_MAX, Rates, WINDOW_MIN};
 use ringlane_reactor::Instant;
 use ringlane_sorted::SortedMap;
 
-use super::{ClientKey, ClientTraffic, Counted, PartitionKey, Traffic, entry, partition_entry};
+use super::{
+    ClientKey, ClientTraffic, Counted, PartitionKey, Traffic, client_key, partition_entry,
+};
 
 const PARTITIONS_MAX: usize = 50_000;
 
@@ -74,7 +76,8 @@ impl Watch {
             *partition_entry(&mut open.partitions, *key, PARTITIONS_MAX) += *traffic;
         }
         for (key, client) in &counted.clients {
-            let sum = entry(&mut open.clients, key.clone(), ROWS_MAX);
+            let key = client_key(&open.clients, key.clone(), ROWS_MAX);
+            let sum = open.clients.entry(key).or_default();
             sum.traffic += client.traffic;
             sum.host = sum.host.or(client.host);
         }

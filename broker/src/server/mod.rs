@@ -9,7 +9,6 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use ringlane_config::BrokerConfig;
-use ringlane_config::loggers::LogFilter;
 use ringlane_controller::Endpoint;
 use ringlane_reactor::{Either, Queue, Reactor, race};
 use ringlane_transport::Dialer;
@@ -21,6 +20,7 @@ use crate::logs::metadata_dir;
 use crate::peers::{Links, is_rejection};
 use crate::shard::descriptors::Descriptors;
 use crate::shard::log_dirs::NumaNodes;
+pub use crate::shard::process::{Process, RecentWarnings};
 use crate::shard::{self, CONTROLLER_SHARD, Meshes, Pools, Shard};
 use crate::start_error::failed;
 
@@ -67,7 +67,7 @@ pub struct Broker {
     meshes: Meshes,
     pools: Pools,
     descriptors: Descriptors,
-    log_filter: Option<LogFilter>,
+    process: Option<Process>,
     commit: &'static str,
     numa_nodes: NumaNodes,
     on_ready: Arc<dyn Fn(SocketAddr) + Send + Sync>,
@@ -89,17 +89,17 @@ impl Broker {
             meshes: Meshes::new(shards),
             pools: Pools::default(),
             descriptors,
-            log_filter: None,
+            process: None,
             commit: "unknown",
             numa_nodes: NumaNodes::default(),
             on_ready: Arc::new(on_ready),
         }
     }
 
-    /// Lets clients see and change what the process logs.
+    /// Lets clients see and change what the process logs, and describe its host.
     #[must_use]
-    pub fn with_log_filter(self, log_filter: LogFilter) -> Self {
-        Self { log_filter: Some(log_filter), ..self }
+    pub fn with_process(self, process: Process) -> Self {
+        Self { process: Some(process), ..self }
     }
 
     /// Names the commit of this build, for the metrics, the console and `ringlane cluster status`.
@@ -137,7 +137,7 @@ impl Broker {
             &reactor,
             self.config.clone(),
             self.descriptors,
-            self.log_filter.clone(),
+            self.process.clone(),
             self.commit,
             &self.meshes,
             self.pools.clone(),

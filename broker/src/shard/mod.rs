@@ -15,6 +15,7 @@ pub(crate) mod memory;
 pub(crate) mod metrics;
 mod mirrors;
 mod partitions;
+pub(crate) mod process;
 mod published;
 mod registry;
 pub(crate) mod replication;
@@ -56,10 +57,10 @@ pub(crate) use logs::high_watermarks::HighWatermarks;
 pub(crate) use logs::relocations::{Move, RequestedMove};
 use metrics::Metrics;
 pub(crate) use partitions::{Partitions, Retry};
+use process::Process;
 use published::Published;
 use replication::ReplicationState;
 pub(crate) use replies::Reply;
-use ringlane_config::loggers::LogFilter;
 use ringlane_config::{BrokerConfig, TopicConfig};
 use ringlane_controller::{BrokerId, ClusterImage, Controller, Topic};
 use ringlane_coordinator::group::Groups;
@@ -94,8 +95,8 @@ pub(crate) struct Shard {
     settings: Settings,
     /// How many files and connections the process may have open.
     pub(crate) descriptors: Descriptors,
-    /// The log levels of the process, if it logs.
-    pub(crate) log_filter: Option<LogFilter>,
+    /// `None` in tests and in the simulation.
+    pub(crate) process: Option<Process>,
     /// The commit that the binary was built from.
     pub(crate) commit: &'static str,
     pub(crate) lifecycle: Lifecycle,
@@ -138,7 +139,7 @@ impl Shard {
         reactor: &Reactor,
         config: Arc<BrokerConfig>,
         descriptors: Descriptors,
-        log_filter: Option<LogFilter>,
+        process: Option<Process>,
         commit: &'static str,
         meshes: &Meshes,
         pools: Pools,
@@ -152,7 +153,7 @@ impl Shard {
         Rc::new(Self {
             reactor: reactor.clone(),
             descriptors,
-            log_filter,
+            process,
             commit,
             router: Router::new(meshes, reactor.shard(), shards),
             local_call: OnceCell::new(),

@@ -56,6 +56,7 @@ pub mod remote;
 mod response_frame;
 pub mod route;
 pub mod share;
+pub mod support;
 pub mod transactions;
 mod trouble;
 pub mod users;

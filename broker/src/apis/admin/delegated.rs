@@ -90,7 +90,7 @@ impl Node for Request {
     }
 
     fn log_filter(&self) -> Option<&LogFilter> {
-        self.shard.log_filter.as_ref()
+        self.shard.process.as_ref().map(|process| &process.log_filter)
     }
 
     fn image(&self) -> Arc<ClusterImage> {

@@ -85,6 +85,7 @@ calls! {
     managed::list;
     monitor::health, Describe;
     monitor::metrics, Describe;
+    monitor::process, Alter;
     monitor::sample, Describe;
     monitor::usage, Describe;
     monitor::offline_logs, Describe;

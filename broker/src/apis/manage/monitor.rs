@@ -8,6 +8,7 @@ use ringlane_acl::{Operation, Resource};
 use ringlane_balancer::health::leader_faults;
 use ringlane_client::health::FaultKind;
 use ringlane_client::metrics::ReadMetrics;
+use ringlane_client::support::{DescribeProcess, ProcessDescription};
 use ringlane_console::monitor::{
     Broker, Core, DescribeTopicHealth, DescribeUsage, Fault, Health, ListOfflineLogs, Sample,
     TakeSample,
@@ -20,6 +21,7 @@ use crate::apis::Request;
 use crate::cluster::{liveness, nodes};
 use crate::logs::disks;
 use crate::shard::metrics::ProduceStage;
+use crate::shard::process::Process;
 use crate::shard::{CONTROLLER_SHARD, Shard};
 
 type Failure = (ErrorCode, String);
@@ -189,6 +191,13 @@ pub(super) async fn metrics(request: &Request, _: ReadMetrics) -> Result<String,
         shard.reactor.spawn(Queue::Background, page(shard.clone()))
     };
     Ok(request.shard.router.call(&request.shard, CONTROLLER_SHARD, read).await)
+}
+
+pub(super) fn process(
+    request: &Request,
+    _: DescribeProcess,
+) -> impl Future<Output = Result<ProcessDescription, Failure>> {
+    ready(Ok(request.shard.process.as_ref().map(Process::describe).unwrap_or_default()))
 }
 
 pub(super) async fn offline_logs(

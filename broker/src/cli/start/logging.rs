@@ -3,12 +3,14 @@
 use std::io::{self, IsTerminal};
 use std::sync::Arc;
 
+use ringlane::server::RecentWarnings;
 use ringlane_command::escape::OneLine;
 use ringlane_config::loggers::LogFilter;
 use ringlane_reactor::{LogEnd, LogOutput};
-use tracing::{Event, Subscriber};
+use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
+use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, fmt, reload};
@@ -26,6 +28,22 @@ struct RateLimit(LogOutput);
 impl<S: Subscriber> Layer<S> for RateLimit {
     fn event_enabled(&self, event: &Event<'_>, _: Context<'_, S>) -> bool {
         self.0.admits(event)
+    }
+}
+
+/// Keeps warnings and errors for `ringlane debug bundle`.
+struct KeepWarnings(RecentWarnings);
+
+impl<S: Subscriber> Layer<S> for KeepWarnings {
+    fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
+        let (level, mut line) = (*event.metadata().level(), String::new());
+        if level <= Level::WARN {
+            let mut writer = Writer::new(&mut line);
+            let written = (SystemTime.format_time(&mut writer))
+                .and_then(|()| write!(writer, " {level} "))
+                .and_then(|()| EscapedFields.format_fields(writer, event));
+            self.0.push(if written.is_ok() { &line } else { event.metadata().name() });
+        }
     }
 }
 
@@ -66,7 +84,7 @@ pub(super) fn finish(last_lines: LogEnd, outcome: Result<(), String>) -> Result<
 }
 
 /// Logs go to standard error; `RINGLANE_LOG` says how much, as in `RINGLANE_LOG=debug`.
-pub(super) fn log_to_stderr() -> Result<(LogEnd, LogFilter), String> {
+pub(super) fn log_to_stderr(warnings: RecentWarnings) -> Result<(LogEnd, LogFilter), String> {
     let filter =
         EnvFilter::try_from_env("RINGLANE_LOG").unwrap_or_else(|_| EnvFilter::new(DEFAULT_FILTER));
     let (output, last_lines) =
@@ -80,7 +98,12 @@ pub(super) fn log_to_stderr() -> Result<(LogEnd, LogFilter), String> {
     };
     let (filter, writing) = reload::Layer::new(filter);
     let reading = writing.clone();
-    tracing_subscriber::registry().with(lines).with(filter).with(limit).init();
+    tracing_subscriber::registry()
+        .with(lines)
+        .with(KeepWarnings(warnings))
+        .with(filter)
+        .with(limit)
+        .init();
     let read = move || reading.with_current(EnvFilter::to_string).unwrap_or_default();
     let write = move |directives: &str| {
         let filter = EnvFilter::try_new(directives).map_err(|error| error.to_string())?;
@@ -91,7 +114,7 @@ pub(super) fn log_to_stderr() -> Result<(LogEnd, LogFilter), String> {
 
 #[test]
 fn the_default_filter_hides_only_the_errors_of_an_ordinary_start_or_stop() {
-    use tracing::{Level, enabled};
+    use tracing::enabled;
     let subscriber = tracing_subscriber::registry().with(EnvFilter::new(DEFAULT_FILTER));
     tracing::subscriber::with_default(subscriber, || {
         assert!(!enabled!(target: "openraft::core::heartbeat::worker", Level::ERROR));

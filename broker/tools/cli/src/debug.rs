@@ -5,10 +5,12 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use regex::Regex;
+use ringlane_acl::Acl;
 use ringlane_client::metrics::{ReadMetrics, WITHHELD};
+use ringlane_client::support::DescribeProcess;
 use ringlane_client::{
     Admin, Client, ConfigResource, ConfigSource, NodeId, balance, cluster, groups, load, log_dirs,
-    manage,
+    manage, transactions,
 };
 use ringlane_command::connect::Connect;
 use ringlane_command::failure::Failure;
@@ -19,6 +21,7 @@ use ringlane_reactor::{Instant, LocalFuture, Queue, join_all, join_bounded};
 use serde_json::{Value, json};
 
 use crate::configs::Resource;
+use crate::{acl, quota, transaction};
 
 const AT_ONCE: usize = 32;
 /// How long the status may take, and in an unhealthy cluster all other parts together.
@@ -39,9 +42,10 @@ enum Command {
 
 /// Write the state of the cluster to one JSON file, without secrets and without records.
 ///
-/// It has the status, the moves, the load, the settings and disks of each broker, and all topics
-/// and groups. It does contain the names of hosts, topics, groups, users and clients. A part that
-/// cannot be read is replaced by its error. Attach the brokers' logs yourself.
+/// It has the status, the moves, the load, all topics, groups, quotas and ACLs, and the open
+/// transactions. For each broker it has the settings, the disks, the host and the latest 200
+/// warnings. It does contain the names of hosts, topics, groups, users and clients. A part that
+/// cannot be read is replaced by its error.
 #[derive(Args, Clone)]
 #[command(after_help = "Examples:
   ringlane debug bundle
@@ -84,10 +88,23 @@ async fn bundle(client: Client, args: Bundle) -> Result<(), Failure> {
         Box::pin(part(client, "the load", deadline, busiest(client))),
         Box::pin(part(client, "the topics", deadline, topics(client))),
         Box::pin(part(client, "the groups", deadline, all_groups(client))),
+        Box::pin(part(client, "the transactions", deadline, open_transactions(client))),
+        Box::pin(part(client, "the quotas", deadline, quota::all(client))),
+        Box::pin(part(client, "the ACLs", deadline, acls(client))),
         Box::pin(brokers(client, deadline, &status["unreachable"])),
         Box::pin(metrics_pages(client, deadline, &args.metrics)),
     ];
-    let names = ["moves", "load", "topics", "groups", "brokers", "metrics"].map(String::from);
+    let names = [
+        "moves",
+        "load",
+        "topics",
+        "groups",
+        "transactions",
+        "quotas",
+        "acls",
+        "brokers",
+        "metrics",
+    ];
     let parts = names.into_iter().zip(join_all(parts).await);
     let mut all: Value = parts.filter(|(_, part)| !part.is_null()).collect();
     overwrite_line("");
@@ -136,12 +153,15 @@ async fn brokers(client: &Client, deadline: Instant, unreachable: &Value) -> Val
     let describe = async |id: NodeId| {
         if unreachable.as_array().is_some_and(|ids| ids.contains(&id.into())) {
             let error = json!({ "error": "the broker is unreachable" });
-            return json!({ "settings": error, "disks": error });
+            return json!({ "settings": error, "disks": error, "process": error });
         }
         let name = |part| format!("the {part} of broker {id}");
+        let process =
+            async { Ok(json!(manage::call_node(client, id, &DescribeProcess {}).await?)) };
         json!({
             "settings": part(client, &name("settings"), deadline, settings(client, id)).await,
             "disks": part(client, &name("disks"), deadline, disks(client, id)).await,
+            "process": part(client, &name("host and warnings"), deadline, process).await,
         })
     };
     of_live_brokers(client, deadline, describe).await
@@ -249,6 +269,23 @@ async fn all_groups(client: &Client) -> Result<Value, Failure> {
     };
     let ids = groups::list(client).await?.into_iter().map(|group| group.id).collect();
     Ok(client.reactor().for_each(Queue::Client, AT_ONCE, ids, describe).await.into())
+}
+
+async fn open_transactions(client: &Client) -> Result<Value, Failure> {
+    let own = client.clone();
+    let describe = async move |id: String| match transactions::describe(&own, &id).await {
+        Ok(description) => json!(description),
+        Err(error) => json!({ "transactional_id": id, "error": error.to_string() }),
+    };
+    let open = transactions::list(client).await?.into_iter().filter(transaction::is_open);
+    let ids = open.map(|listing| listing.transactional_id).collect();
+    Ok(client.reactor().for_each(Queue::Client, AT_ONCE, ids, describe).await.into())
+}
+
+/// Returns null, and so no part, if the cluster has no authorizer.
+async fn acls(client: &Client) -> Result<Value, Failure> {
+    let all = acl::requests::all(client).await?;
+    Ok(all.map_or(Value::Null, |all| all.iter().map(Acl::to_json).collect()))
 }
 
 async fn metrics(client: &Client, address: &str) -> Result<Value, Failure> {

@@ -75,7 +75,7 @@ enum Command {
     },
 }
 
-#[derive(Args, Clone)]
+#[derive(Args, Clone, Default)]
 struct Entity {
     /// This user, without `User:`.
     #[arg(long, value_name = "NAME")]
@@ -139,6 +139,11 @@ async fn run(client: Client, command: Command) -> Result<(), Failure> {
             alter(&client, &entity, ops.collect()).await
         }
     }
+}
+
+/// Returns every quota, as `quota list --json` prints it.
+pub(crate) async fn all(client: &Client) -> Result<Value, Failure> {
+    Ok(list(client, &Entity::default()).await?.into())
 }
 
 async fn list(client: &Client, entity: &Entity) -> Result<Vec<Value>, Failure> {

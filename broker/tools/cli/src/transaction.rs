@@ -117,7 +117,7 @@ async fn run(client: Client, command: Command) -> Result<(), Failure> {
     match command {
         Command::List { open, rows } => {
             let mut all = transactions::list(&client).await?;
-            all.retain(|it| !open || it.state == "Ongoing" || it.state.starts_with("Prepare"));
+            all.retain(|it| !open || is_open(it));
             let columns = "transactional_id state producer_id coordinator";
             rows.print(columns, all.iter().map(|listing| json!(listing)))
         }
@@ -130,6 +130,10 @@ async fn run(client: Client, command: Command) -> Result<(), Failure> {
             print_line(format!("fenced {id}"))
         }
     }
+}
+
+pub(crate) fn is_open(listing: &Listing) -> bool {
+    listing.state == "Ongoing" || listing.state.starts_with("Prepare")
 }
 
 async fn describe(client: &Client, ids: &[String], rows: Rows) -> Result<(), Failure> {

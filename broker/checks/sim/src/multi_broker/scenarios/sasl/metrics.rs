@@ -2,6 +2,7 @@
 
 use ringlane_acl::{Acl, Operation, PatternType, Permission, Resource, ResourceType};
 use ringlane_client::metrics::ReadMetrics;
+use ringlane_client::support::DescribeProcess;
 use ringlane_client::{AclBinding, Acls, Admin, Client, NewTopic, ScramUsers, manage};
 use ringlane_wire::ErrorCode;
 
@@ -63,6 +64,12 @@ fn names_need_a_login_with_describe_on_the_cluster() {
         allow_on_cluster(admin, "User:app").await;
         assert!(has_names(admin, Some("app:first")).await);
         assert!(manage::call(&app, &ReadMetrics {}).await.unwrap().contains(TOPIC));
+        let warnings = manage::call(&app, &DescribeProcess {}).await.unwrap_err();
+        assert_eq!(
+            warnings.code(),
+            Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED),
+            "it needs Alter"
+        );
         assert!(!has_names(admin, Some("app:wrong")).await);
         ScramUsers::new(admin).delete("app", None).await.unwrap();
         assert!(!has_names(admin, Some("app:first")).await);

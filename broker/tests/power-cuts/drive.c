@@ -1,6 +1,6 @@
 // A drive with a volatile write cache: the FUSE file MOUNTPOINT/disk, for a loop device.
 //
-// usage: drive IMAGE MOUNTPOINT SEED
+// usage: drive IMAGE MOUNTPOINT SEED SECTOR_BYTES
 //
 // Every write goes to IMAGE at once, and is remembered until a flush covers it, so that a power cut
 // can undo it. The loop driver turns a flush into an fsync. Each line on standard input is a
@@ -27,11 +27,12 @@
 #include <unistd.h>
 
 enum {
-    SECTOR_BYTES = 512,
     PAGE_BYTES = 4096,
     // Long enough that many cuts fall into a flush, and that writes queue up beside one.
     FLUSH_MICROS = 8000,
 };
+
+static size_t sector_bytes;
 
 struct cached_write {
     TAILQ_ENTRY(cached_write) link;
@@ -72,7 +73,7 @@ static void release_writes(long number) {
 
 // Applies a write again with a chance of `percent`: as a whole, by page or by sector.
 static void persist_by_chance(const struct cached_write *cached, int percent) {
-    size_t units[] = {cached->length, cached->length, PAGE_BYTES, SECTOR_BYTES};
+    size_t units[] = {cached->length, cached->length, PAGE_BYTES, sector_bytes};
     size_t unit = units[rand() % 4];
     const char *written = cached->bytes + cached->length;
     for (size_t start = 0; start < cached->length; start += unit) {
@@ -187,12 +188,13 @@ static void *on_init(struct fuse_conn_info *connection, struct fuse_config *conf
 }
 
 int main(int argc, char **argv) {
-    if (argc != 4) errx(2, "usage: drive IMAGE MOUNTPOINT SEED");
+    if (argc != 5) errx(2, "usage: drive IMAGE MOUNTPOINT SEED SECTOR_BYTES");
     image = open(argv[1], O_RDWR);
     if (image < 0) err(1, "cannot open %s", argv[1]);
     image_bytes = lseek(image, 0, SEEK_END);
     mountpoint = argv[2];
     srand(atoi(argv[3]));
+    sector_bytes = atoi(argv[4]);
     struct fuse_operations operations = {
         .init = on_init,
         .getattr = on_getattr,

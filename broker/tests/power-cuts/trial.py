@@ -37,6 +37,7 @@ class Variant:
     title: str
     file_system: str
     default_cuts: int = 1
+    sector_bytes: int = 512
     is_on_fuse: bool = False
     is_durable: bool = True
     has_flushes: bool = True
@@ -76,7 +77,7 @@ class Trial:
             image.truncate((2048 + 64 * cuts) << 20)
         try:
             with contextlib.ExitStack() as cleanup:
-                self.drive = Drive(drive_program, self.image, self.seed)
+                self.drive = Drive(drive_program, self.image, self.seed, self.variant.sector_bytes)
                 cleanup.callback(self.drive.close)
                 self.volume = Volume(
                     self.drive, self.folder, self.variant.file_system, self.variant.is_on_fuse)

@@ -1,8 +1,10 @@
 """A file system on the drive of drive.c, which loses unflushed writes when its power is cut."""
 
+import contextlib
 import os
 import pathlib
 import subprocess
+from collections.abc import Iterator
 
 from harness import wait_until
 
@@ -42,14 +44,15 @@ def unmount(path: pathlib.Path) -> None:
 class Drive:
     """`disk` is the drive, and `image` what it stores."""
 
-    def __init__(self, program: pathlib.Path, image: pathlib.Path, seed: int) -> None:
+    def __init__(self, program: pathlib.Path, image: pathlib.Path, seed: int,
+                 sector_bytes: int) -> None:
         mountpoint = image.with_name("drive")
         mountpoint.mkdir()
-        self.disk = mountpoint / "disk"
+        self.disk, self.sector_bytes = mountpoint / "disk", sector_bytes
         # In a session of its own, Ctrl-C does not end it before the file system is unmounted.
         self.process = subprocess.Popen(
-            [program, image, mountpoint, str(seed)], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-            text=True, start_new_session=True)
+            [program, image, mountpoint, str(seed), str(sector_bytes)], stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE, text=True, start_new_session=True)
         self.await_confirmation()
 
     def await_confirmation(self) -> None:
@@ -67,6 +70,15 @@ class Drive:
     def restore_power(self) -> None:
         self.command("on")
 
+    @contextlib.contextmanager
+    def loop_device(self) -> Iterator[str]:
+        """A device that is mounted meanwhile goes with its mount, and so does its cache."""
+        device = run("losetup", "-f", "--show", "-b", self.sector_bytes, self.disk).strip()
+        try:
+            yield device
+        finally:
+            run("losetup", "-d", device)
+
     def close(self) -> None:
         self.process.communicate(timeout=TIMEOUT_S)
 
@@ -83,11 +95,12 @@ class Volume:
         self.is_mounted = False
         self.mountpoint.mkdir()
         self.path.mkdir(exist_ok=True)
-        run(*MKFS[kind], drive.disk)
+        with drive.loop_device() as device:
+            run(*MKFS[kind], device)
 
     def mount(self) -> None:
-        # The loop device goes with the mount, and so does its cache.
-        run("mount", "-t", self.kind, "-o", "loop", self.drive.disk, self.mountpoint)
+        with self.drive.loop_device() as device:
+            run("mount", "-t", self.kind, device, self.mountpoint)
         self.is_mounted = True
         if self.path != self.mountpoint:
             bindfs = ["bindfs", "-f", str(self.mountpoint), str(self.path)]

@@ -77,8 +77,12 @@ impl Heaps {
     #[inline]
     pub fn reserve(nodes: &BTreeSet<usize>, memory_bytes: u64) -> io::Result<Self> {
         let bytes = memory_bytes.min(RESERVED_BYTES_MAX / (nodes.len() as u64 + 1)) as usize;
+        // Committing piece by piece takes the process's lock, and splits an arena into more
+        // mappings than Linux allows. But under strict accounting, untouched pages would count.
+        let overcommit = std::fs::read_to_string("/proc/sys/vm/overcommit_memory");
+        let commit = overcommit.is_ok_and(|mode| mode.trim() != "2");
         let reserve = |exclusive| {
-            let options = ReserveOptions { exclusive, ..ReserveOptions::default() };
+            let options = ReserveOptions { exclusive, commit, ..ReserveOptions::default() };
             let arena = Arena::reserve_from_os(bytes, options).ok_or(io::ErrorKind::OutOfMemory)?;
             let start = arena.area().addr().get();
             // A kernel that refuses the advice has no huge pages.

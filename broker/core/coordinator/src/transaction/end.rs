@@ -83,7 +83,12 @@ impl EndRequest {
         let is_repeated =
             has_new_id || (has_bumped && transaction.producer == self.producer.bumped());
         if is_repeated {
-            return self.confirm(transaction);
+            // A commit that meets an abort is no repetition: the coordinator has ended the
+            // transaction, and the application can recover from being fenced (KAFKA-20785).
+            return self.confirm(transaction).map_err(|error| match self.result {
+                TransactionResult::Commit => TransactionError::ProducerFenced,
+                TransactionResult::Abort => error,
+            });
         }
         if transaction.producer != self.producer {
             return Err(TransactionError::ProducerFenced);

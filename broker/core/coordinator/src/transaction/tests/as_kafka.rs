@@ -17,6 +17,22 @@ const DIFFERENT: &[(&str, &str, &str)] = &[
         "init p0/0 => CONCURRENT_TRANSACTIONS",
         "PRODUCER_FENCED",
     ),
+    // Kafka has done the same since KAFKA-20785.
+    (
+        "2 a transaction after the other",
+        "end-new commit p0/1 => INVALID_TXN_STATE",
+        "PRODUCER_FENCED",
+    ),
+    (
+        "2 a new instance fences the old one",
+        "end-new commit p0/0 => INVALID_TXN_STATE",
+        "PRODUCER_FENCED",
+    ),
+    (
+        "2 a transaction that times out",
+        "end-new commit p0/0 => INVALID_TXN_STATE",
+        "PRODUCER_FENCED",
+    ),
     // The last epoch of a producer id is no reason to fail.
     (
         "2 the epoch is used up by an instance that comes back",

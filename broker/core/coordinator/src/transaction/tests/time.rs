@@ -17,7 +17,7 @@ fn an_open_transaction_times_out_and_its_producer_is_fenced() {
         assert_eq!(shell.markers[0].producer, producer.bumped());
         shell.complete();
         assert_eq!(shell.add(producer, &["orders/0"]), Err(TransactionError::ProducerFenced));
-        assert!(shell.commit(producer).is_err());
+        assert_eq!(shell.commit(producer), Err(TransactionError::ProducerFenced));
     }
 }
 

@@ -284,6 +284,8 @@ async fn open_transactions(client: &Client) -> Result<Value, Failure> {
 
 /// Returns null, and so no part, if the cluster has no authorizer.
 async fn acls(client: &Client) -> Result<Value, Failure> {
+    // With --metrics, the client begins without metadata.
+    client.refresh(&[]).await?;
     let all = acl::requests::all(client).await?;
     Ok(all.map_or(Value::Null, |all| all.iter().map(Acl::to_json).collect()))
 }

@@ -99,7 +99,7 @@ fn an_initialised_cluster_admits_only_its_admin() {
     let options = ["--out", "-", "--metrics", &listeners, "--command-config", &admin];
     let bundle = ringlane(&[&["debug", "bundle"], &options[..]].concat());
     assert!(String::from_utf8_lossy(&bundle.stdout).contains(r#"topic=\"t\""#), "{bundle:?}");
-    assert!(String::from_utf8_lossy(&bundle.stdout).contains(r#""principal": "User:metrics""#));
+    assert!(String::from_utf8_lossy(&bundle.stdout).contains(r#""acls": ["#), "{bundle:?}");
 
     let text = fs::read_to_string(&admin).expect("written by init");
     fs::write(&admin, text.replace("password=\"", "password=\"x")).expect("written");

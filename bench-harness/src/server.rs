@@ -132,8 +132,8 @@ pub struct ServerUse {
 }
 
 impl ServerUse {
-    /// Returns how close a server that may run on so many `cpus` is to their limit. Their mean alone
-    /// would hide one hot shard, and shards that use only one SMT sibling of each core.
+    /// Returns how close a server that may run on so many `cpus` is to their limit. Their mean
+    /// alone would hide one hot shard, and shards that use only one SMT sibling of each core.
     pub(crate) fn cpu_share(&self, cpus: Option<usize>) -> Option<f64> {
         let mean = self.cpu_cores.zip(cpus).map(|(used, count)| used / count as f64);
         Some(mean?.max(self.busiest_thread.unwrap_or(0.0)))

@@ -240,6 +240,11 @@ impl Fake {
                     DeleteTopicsResponse { responses: vec![result], ..Default::default() };
                 Some((delay, encode(version, id, &response)))
             }
+            ApiKey::DescribeCluster if self.is_closed_ringlane => {
+                let error_code = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
+                let response = DescribeClusterResponse { error_code, ..Default::default() };
+                parts(&|| encode(version, id, &response))
+            }
             ApiKey::ListOffsets => {
                 let response = starts(&read(&mut body, version));
                 parts(&|| encode(version, id, &response))

@@ -10,7 +10,7 @@ use ringlane_reactor::{LogEnd, LogOutput};
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
-use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
+use tracing_subscriber::fmt::time::{FormatTime, time};
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, fmt, reload};
@@ -39,7 +39,8 @@ impl<S: Subscriber> Layer<S> for KeepWarnings {
         let (level, mut line) = (*event.metadata().level(), String::new());
         if level <= Level::WARN {
             let mut writer = Writer::new(&mut line);
-            let written = (SystemTime.format_time(&mut writer))
+            let written = time()
+                .format_time(&mut writer)
                 .and_then(|()| write!(writer, " {level} "))
                 .and_then(|()| EscapedFields.format_fields(writer, event));
             self.0.push(if written.is_ok() { &line } else { event.metadata().name() });

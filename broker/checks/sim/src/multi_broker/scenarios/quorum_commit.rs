@@ -159,7 +159,8 @@ fn the_lagging_replica_does_not_lead_alone() {
 fn a_preferred_leader_takes_over_only_when_it_has_caught_up() {
     let (mut brokers, [leader, lagging, other]) = cluster(0, 3);
     reassign(&mut brokers, leader, vec![lagging, leader, other]);
-    brokers.set_disk_latency(lagging, Duration::from_millis(400));
+    // A record may wait for two commits, and the leader declines a successor that lags by 0.5 s.
+    brokers.set_disk_latency(lagging, Duration::from_millis(200));
     longest_pause(&mut brokers, leader, Duration::from_millis(500));
     let before = all(&mut brokers);
     elect_preferred(&mut brokers, other);

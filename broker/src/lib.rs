@@ -11,6 +11,7 @@ mod balancing;
 mod cluster;
 mod connection;
 mod coordinator;
+mod lag;
 mod load;
 mod logs;
 mod markers;

@@ -47,48 +47,50 @@ pub(crate) const PARTITIONS_PER_COMMAND_MAX: usize = 10_000;
 pub fn apply(mut image: ClusterImage, version: u64, command: &Command) -> (ClusterImage, Outcome) {
     assert!(version > image.version, "version {version} follows version {}", image.version);
     image.version = version;
-    let outcome = match command {
-        Command::SetClusterId { cluster_id } => set_cluster_id(&mut image, cluster_id),
-        Command::RegisterBroker(registration) => brokers::register(&mut image, registration),
-        Command::FenceBroker { broker, epoch, fenced } => {
-            brokers::fence(&mut image, *broker, *epoch, *fenced)
-        }
-        Command::CreateTopics(topics) => {
-            Outcome::TopicsCreated(topics::create_all(&mut image, topics))
-        }
-        Command::DeleteTopics(ids) => {
-            Outcome::TopicsDeleted(ids.iter().map(|&id| topics::delete(&mut image, id)).collect())
-        }
-        Command::CreatePartitions(topics) => {
-            Outcome::PartitionsCreated(partitions::create_all(&mut image, topics))
-        }
-        Command::AlterConfigs(alterations) => {
-            Outcome::ConfigsAltered(configs::alter_all(&mut image, alterations))
-        }
-        Command::AllocateProducerIds { broker } => {
-            brokers::allocate_producer_ids(&mut image, *broker, 0)
-        }
-        Command::SetPlacement(moves) => Outcome::PlacementSet(
-            moves.iter().map(|core_move| brokers::place(&mut image, core_move)).collect(),
-        ),
-        Command::StopBroker { broker, epoch } => brokers::stop(&mut image, *broker, *epoch),
-        Command::UnregisterBroker { broker } => brokers::unregister(&mut image, *broker),
-        Command::AlterIsrs { broker, epoch, changes } => {
-            isr::alter_all(&mut image, *broker, *epoch, changes)
-        }
-        Command::ReportLostReplicas { broker, epoch, partitions } => {
-            isr::report_lost(&mut image, *broker, *epoch, partitions)
-        }
-        Command::ElectLeaders { unclean, partitions } => Outcome::LeadersElected(
-            partitions.iter().map(|&id| elections::elect(&mut image, *unclean, id)).collect(),
-        ),
-        Command::Reassign { may_change_replication, reassignments } => Outcome::Reassigned(
-            reassignment::reassign_by_request(&mut image, *may_change_replication, reassignments),
-        ),
-        Command::UpdateFeatures(levels) => update_features(&mut image, levels),
-    };
+    let outcome = execute(&mut image, command);
     finish(&mut image, &Scope::of_command(command));
     (image, outcome)
+}
+
+fn execute(image: &mut ClusterImage, command: &Command) -> Outcome {
+    match command {
+        Command::SetClusterId { cluster_id } => set_cluster_id(image, cluster_id),
+        Command::RegisterBroker(registration) => brokers::register(image, registration),
+        Command::FenceBroker { broker, epoch, fenced } => {
+            brokers::fence(image, *broker, *epoch, *fenced)
+        }
+        Command::CreateTopics(topics) => Outcome::TopicsCreated(topics::create_all(image, topics)),
+        Command::DeleteTopics(ids) => {
+            Outcome::TopicsDeleted(ids.iter().map(|&id| topics::delete(image, id)).collect())
+        }
+        Command::CreatePartitions(topics) => {
+            Outcome::PartitionsCreated(partitions::create_all(image, topics))
+        }
+        Command::AlterConfigs(alterations) => {
+            Outcome::ConfigsAltered(configs::alter_all(image, alterations))
+        }
+        Command::AllocateProducerIds { broker } => {
+            brokers::allocate_producer_ids(image, *broker, 0)
+        }
+        Command::SetPlacement(moves) => Outcome::PlacementSet(
+            moves.iter().map(|core_move| brokers::place(image, core_move)).collect(),
+        ),
+        Command::StopBroker { broker, epoch } => brokers::stop(image, *broker, *epoch),
+        Command::UnregisterBroker { broker } => brokers::unregister(image, *broker),
+        Command::AlterIsrs { broker, epoch, changes } => {
+            isr::alter_all(image, *broker, *epoch, changes)
+        }
+        Command::ReportLostReplicas { broker, epoch, partitions } => {
+            isr::report_lost(image, *broker, *epoch, partitions)
+        }
+        Command::ElectLeaders { unclean, partitions } => Outcome::LeadersElected(
+            partitions.iter().map(|&id| elections::elect(image, *unclean, id)).collect(),
+        ),
+        Command::Reassign { may_change_replication, reassignments } => Outcome::Reassigned(
+            reassignment::reassign_by_request(image, *may_change_replication, reassignments),
+        ),
+        Command::UpdateFeatures(levels) => update_features(image, levels),
+    }
 }
 
 /// Like [`apply`], for an [`Extension`].
@@ -122,6 +124,10 @@ pub fn apply_extension(
         Extension::AlterQuorums(changes) => quorum::alter_all(&mut image, changes),
         Extension::GrowTopic(growth) => growth::grow(&mut image, growth),
         Extension::GrowDefaultTopics(all) => growth::grow_defaults(&mut image, all),
+        Extension::Guarded(guarded) => match records::alter(&mut image, &guarded.guards) {
+            Outcome::Done => execute(&mut image, &guarded.command),
+            refused => refused,
+        },
     };
     finish(&mut image, &Scope::of_extension(extension));
     (image, outcome)

@@ -10,32 +10,9 @@ use crate::balancing::is_cordoned;
 use crate::command::{Command, ManualAssignment, NewPartitions, NewTopic, Reassignment};
 use crate::default_factor;
 use crate::image::{BrokerId, ClusterImage, Partition};
-use crate::outcome::{CommandError, Outcome};
+use crate::item_errors::ItemErrors;
+use crate::outcome::CommandError;
 use crate::placement::BrokerLoads;
-
-/// For each item of a command, the error for which [`avoid_cordoned`] has taken it out.
-#[derive(Debug, Default)]
-pub struct CordonErrors(Vec<Option<CommandError>>);
-
-impl CordonErrors {
-    /// Returns the outcome of the original command, given that of the changed one.
-    pub fn merge(self, outcome: Outcome) -> Outcome {
-        match outcome {
-            Outcome::TopicsCreated(results) => Outcome::TopicsCreated(self.insert(results)),
-            Outcome::PartitionsCreated(results) => Outcome::PartitionsCreated(self.insert(results)),
-            Outcome::Reassigned(results) => Outcome::Reassigned(self.insert(results)),
-            other => other,
-        }
-    }
-
-    fn insert<T>(self, results: Vec<Result<T, CommandError>>) -> Vec<Result<T, CommandError>> {
-        if self.0.is_empty() {
-            return results;
-        }
-        let mut results = results.into_iter();
-        self.0.into_iter().filter_map(|error| error.map(Err).or_else(|| results.next())).collect()
-    }
-}
 
 /// Returns `command` in a form that adds no replica to a cordoned broker. A new topic that
 /// `is_essential` names uses those brokers if the others do not suffice.
@@ -43,9 +20,9 @@ pub fn avoid_cordoned(
     image: &ClusterImage,
     mut command: Command,
     is_essential: impl Fn(&str) -> bool,
-) -> (Command, CordonErrors) {
+) -> (Command, ItemErrors) {
     if !image.brokers().any(|broker| is_cordoned(image, broker.id)) {
-        return (command, CordonErrors::default());
+        return (command, ItemErrors::default());
     }
     let mut open = image.without_topics();
     open.brokers.retain(|id, _| !is_cordoned(image, *id));
@@ -53,28 +30,18 @@ pub fn avoid_cordoned(
     let mut screen =
         Screen { image, open, loads: BrokerLoads::of(image), room: PARTITIONS_PER_COMMAND_MAX };
     let errors = match &mut command {
-        Command::CreateTopics(topics) => {
-            take_refused(topics, |new| screen.topic(new).err().filter(|_| !is_essential(&new.name)))
-        }
+        Command::CreateTopics(topics) => ItemErrors::take(topics, |new| {
+            screen.topic(new).err().filter(|_| !is_essential(&new.name))
+        }),
         Command::CreatePartitions(topics) => {
-            take_refused(topics, |new| screen.partitions(new).err())
+            ItemErrors::take(topics, |new| screen.partitions(new).err())
         }
         Command::Reassign { reassignments, .. } => {
-            take_refused(reassignments, |asked| screen.reassignment(asked).err())
+            ItemErrors::take(reassignments, |asked| screen.reassignment(asked).err())
         }
-        _ => Vec::new(),
+        _ => ItemErrors::default(),
     };
-    (command, CordonErrors(errors))
-}
-
-fn take_refused<T>(
-    items: &mut Vec<T>,
-    check: impl FnMut(&mut T) -> Option<CommandError>,
-) -> Vec<Option<CommandError>> {
-    let errors: Vec<_> = items.iter_mut().map(check).collect();
-    let mut each = errors.iter();
-    items.retain(|_| each.next().is_some_and(Option::is_none));
-    errors
+    (command, errors)
 }
 
 /// Leaves an item as it is if the controller will refuse it for another reason.

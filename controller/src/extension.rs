@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use rkyv::rancor;
 use rkyv::util::AlignedVec;
+use rkyv::{Archive, Deserialize, Serialize, rancor};
 
 use crate::balancing::BalanceStep;
 use crate::command::Command;
@@ -83,6 +83,9 @@ extensions! {
     /// Adds replicas to topics that have the default replication factor. Answered by `Reassigned`,
     /// for the partitions that grow.
     8 => GrowDefaultTopics(Vec<Growth>) since V11;
+    /// Changes records and then applies a command. Answered as that is, or by `Refused` if a record
+    /// is not as expected.
+    9 => Guarded(GuardedCommand) since V11;
     /// Records a core's faulty replicas, and lets healthier ones take over. Answered by `Done`.
     10 => ReportFaults(FaultReport) since V2;
     /// Removes replicas from the ISR and the ELR, unless they are the last. Answered by `Done`.
@@ -97,6 +100,15 @@ extensions! {
     46 => AlterLeaderRecords(Vec<LeaderRecord>) since V3;
     /// Sets the ISR and the slack of partitions under quorum commit. Answered by `IsrsAltered`.
     62 => AlterQuorums(QuorumChanges) since V7;
+}
+
+/// A command that its proposer has checked against state which may change before it is applied.
+#[derive(Archive, Serialize, Deserialize, Clone, PartialEq, Eq, Debug)]
+pub struct GuardedCommand {
+    /// Their preconditions fail if that state has changed.
+    pub guards: Vec<RecordChange>,
+    /// What was checked.
+    pub command: Command,
 }
 
 impl Extension {

@@ -36,7 +36,7 @@ impl MetadataLevel {
     /// A topic can keep to a few shards, and a controller can have dynamic settings.
     pub const V10: Self = Self(10);
     /// Topics with the default replication factor grow with the cluster, and the default of
-    /// `min.insync.replicas` is 2 from three replicas on.
+    /// `min.insync.replicas` is 2 from three replicas on. Every node enforces the rules for topics.
     pub const V11: Self = Self(11);
     /// The highest level that this release supports.
     pub const LATEST: Self = Self::V11;

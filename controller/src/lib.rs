@@ -17,6 +17,7 @@ mod extension;
 mod features;
 mod growth;
 mod image;
+mod item_errors;
 mod leader_election;
 mod leader_record;
 mod lease;
@@ -48,16 +49,17 @@ pub use command::{
     IsrChange, ManualAssignment, NewPartitions, NewTopic, PartitionId, Reassignment,
 };
 pub use controller::Controller;
-pub use cordons::{CordonErrors, avoid_cordoned};
+pub use cordons::avoid_cordoned;
 pub use delta::TopicDelta;
 pub use error::ControllerError;
-pub use extension::Extension;
+pub use extension::{Extension, GuardedCommand};
 pub use features::{Advertisement, MetadataLevel, NodeFeatures, UpgradeBlocker};
 pub use growth::Growth;
 pub use image::{
     Broker, BrokerId, ClusterImage, CoreEndpoint, Endpoint, MIN_IN_SYNC_UNSET, Partition, Replica,
     ShardIndex, Topic,
 };
+pub use item_errors::ItemErrors;
 pub use leader_record::LeaderRecord;
 pub use log_ends::{
     LogEnd, LogReport, LogReports, StaleReplicas, awaits_log_ends, has_outdated_isr,

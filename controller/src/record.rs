@@ -104,6 +104,8 @@ impl RecordKind {
     pub const MANAGED_USERS: Self = Self(65);
     /// Webhook endpoints as JSON, by name. They hold the keys of signatures.
     pub const WEBHOOK_ENDPOINTS: Self = Self(66);
+    /// By prefix: a revision (u64), and then the rule for topics as JSON.
+    pub const TOPIC_RULES: Self = Self(67);
 }
 
 /// The value of a record.

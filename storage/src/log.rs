@@ -43,7 +43,7 @@ use ringlane_batch::{
     LogStartOffset, Offset, ProducerEpoch, ProducerId, RecoveryPoint, Sequence, TimestampMs,
     TopicId,
 };
-use ringlane_reactor::Notified;
+use ringlane_reactor::{Notified, Reactor};
 
 use crate::checkpoint::log_part::checkpoint_log;
 use crate::config::LogConfig;
@@ -183,7 +183,12 @@ impl Log {
         Producers(self)
     }
 
-    /// Returns when its batches with old timestamps were appended.
+    /// Returns the reactor of its shard.
+    pub fn reactor(&self) -> &Reactor {
+        &self.0.reactor
+    }
+
+    /// Returns when its batches were appended.
     pub fn dating(&self) -> Dating<'_> {
         Dating(self)
     }

@@ -44,8 +44,8 @@ pub(crate) use offset_index::{OffsetEntry, can_hold};
 use pages::SegmentPages;
 pub(crate) use reader::{
     HeaderWindow, Located, ReadBatches, ReadRequest, Source, batch_bytes, first_as_new_as,
-    header_at, headers_near, is_index_fault, largest_from, locate, locate_with_preceding,
-    read_batches,
+    header_at, header_of, headers_near, is_index_fault, largest_from, locate,
+    locate_with_preceding, read_batches,
 };
 pub use scan::{Damage, Found, SegmentScan};
 pub(crate) use time_index::{TimeEntry, below as timestamps_below};

@@ -185,14 +185,20 @@ groups:
           description: "It blocks read_committed consumers. Find it with `ringlane transaction`."
 
       - alert: RinglaneGroupFallsBehind
-        expr: |
-          group_topic:ringlane_lag_records:sum > 10000
-          and deriv(group_topic:ringlane_lag_records:sum[10m]) > 0
-        for: 15m
+        expr: max by (job, group, topic) (ringlane_group_lag_seconds) > 300
+        for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The lag of {{ $labels.group }} in {{ $labels.topic }} keeps growing."
-          description: "Start or add consumers, or delete the group if it is unused."
+          summary: "{{ $labels.group }} is over 5 minutes behind in {{ $labels.topic }}."
+          description: "`ringlane group describe` names the cause. Delete a group that is unused."
+
+      # A consumer that runs resets its offset within seconds, so this does not wait.
+      - alert: RinglaneGroupLostRecords
+        expr: max by (job, group, topic) (max_over_time(ringlane_group_lost_records[15m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.group }} has lost unread records of {{ $labels.topic }}."
+          description: "Raise the retention or add consumers, or delete the group if it is unused."
 
       - alert: RinglaneDeadLettersPending
         expr: sum by (job, group) (ringlane_share_pending_dead_letters) > 0

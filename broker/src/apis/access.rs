@@ -48,6 +48,13 @@ impl Request {
         if self.authorize(operation, resource) { Ok(()) } else { Err(denial(resource.kind)) }
     }
 
+    /// Requires Write on a transactional id, and notes that the connection uses it.
+    pub(super) fn require_transactional_id(&self, id: &str) -> Result<(), ErrorCode> {
+        self.require(Operation::Write, Resource::transactional_id(id))?;
+        self.peer.usage.borrow_mut().note_transactional_id(id);
+        Ok(())
+    }
+
     /// Requires `operation` on the cluster, which covers all topics, or else on `topic`.
     pub(super) fn require_on_cluster_or_topic(
         &self,

@@ -135,7 +135,7 @@ apis! {
     Manage => manage,
         [Describe Cluster, Alter Cluster, ClusterAction Cluster, DescribeConfigs Cluster,
          AlterConfigs Cluster, Delete Cluster, Describe Topic, Delete Topic,
-         Describe Group] audited;
+         Describe Group, Describe TransactionalId] audited;
 }
 
 /// Begins the request in `frame`, which came from `client` and whose bytes `held` has.
@@ -162,7 +162,7 @@ pub(crate) async fn start(
     }
     let meter = request.meter();
     let handled = if large_responses::may_follow(&request) {
-        Ok(large_responses::start(request, meter, run))
+        Ok(large_responses::start(request, meter.or_else(Meter::current), run))
     } else if meter.is_some() || request.api.is_audited {
         // The connection's own measurement begins with its next poll.
         Meter::follow(meter, run(request)).await

@@ -6,6 +6,7 @@
 mod access;
 mod admin;
 mod affinity;
+mod connection_usage;
 mod coordinators;
 mod destruction;
 mod discovery;

@@ -10,6 +10,7 @@ use ringlane_reactor::{Instant, Meter, Notify, OneshotSender, Queue, ShardId, Ta
 use ringlane_sorted::SortedSet;
 
 use super::affinity::Affinity;
+use super::connection_usage::Usage;
 use super::records::fetch::KeptPlan;
 use super::records::produce::Produce;
 use crate::load::ClientSlot;
@@ -38,8 +39,7 @@ pub(crate) struct Peer {
     pub(crate) paused_until: Cell<Option<Instant>>,
     /// The end of the pause that its last request earned under `request_percentage`.
     pub(super) over_quota_until: Cell<Instant>,
-    /// Set while it has that quota. It has the time that is not charged yet.
-    pub(super) meter: RefCell<Option<Meter>>,
+    pub(super) usage: RefCell<Usage>,
     /// Of the task that completes its requests and sends the responses.
     pub(crate) priority: Cell<Queue>,
     /// Its last lookup of leaders or coordinators was served while this broker was isolated.
@@ -53,11 +53,11 @@ pub(crate) struct Peer {
     /// Closes the connection of a producer that stalls after AddOffsetsToTxn.
     pub(super) stall_timer: RefCell<Option<Task<()>>>,
     /// Of its connection on this shard.
-    pub(crate) activity: RefCell<Weak<Activity>>,
+    pub(super) activity: RefCell<Weak<Activity>>,
     pub(crate) affinity: Affinity,
     pub(crate) ending: Ending,
     /// The client id of its last request.
-    client_id: RefCell<Rc<str>>,
+    pub(super) client_id: RefCell<Rc<str>>,
     /// The last access to a topic that its session was allowed, under that generation of the ACLs.
     pub(super) allowed: Cell<Option<(u64, TopicId, Operation)>>,
     /// Where the traffic of its session and its last client id is counted.
@@ -126,6 +126,7 @@ pub(crate) struct DetachedPeer {
     has_stale_metadata: bool,
     has_refused_batch: bool,
     software: Software,
+    usage: Usage,
     fetch_session: Option<DetachedSession>,
     unacknowledged: SortedSet<(ShardId, PartitionKey)>,
 }
@@ -144,6 +145,7 @@ impl DetachedPeer {
         peer.has_stale_metadata.set(self.has_stale_metadata);
         peer.has_refused_batch.set(self.has_refused_batch);
         peer.software.replace(self.software);
+        peer.usage.replace(self.usage);
         peer.unacknowledged.replace(self.unacknowledged);
         if let Some(session) = self.fetch_session {
             shard.clients.fetch_sessions.borrow_mut().attach(session, shard.reactor.now());
@@ -202,7 +204,7 @@ impl Peer {
             has_got_span: Cell::default(),
             early_commit: Cell::default(),
             over_quota_until: Cell::default(),
-            meter: RefCell::default(),
+            usage: RefCell::default(),
             priority: Cell::new(Queue::Client),
             has_only_controller_apis: OnceCell::new(),
             software: RefCell::default(),
@@ -221,10 +223,18 @@ impl Peer {
         }
     }
 
-    /// Runs `work`, and counts its time if the client has a quota for that.
+    /// Links it with its connection on this shard.
+    pub(crate) fn connect(self: &Rc<Self>, activity: &Rc<Activity>, now: Instant) {
+        self.activity.replace(Rc::downgrade(activity));
+        self.usage.borrow_mut().opened_at.get_or_insert(now);
+        let own: Weak<Self> = Rc::downgrade(self);
+        activity.client.get_or_init(|| own);
+    }
+
+    /// Runs `work`, and counts its time as the client's.
     #[inline]
     pub(crate) fn measure<T>(&self, work: impl FnOnce() -> T) -> T {
-        let meter = self.meter.borrow().clone();
+        let meter = self.usage.borrow_mut().cpu.next_poll();
         let _running = meter.as_ref().map(Meter::start);
         work()
     }
@@ -269,6 +279,7 @@ impl Peer {
             has_stale_metadata: self.has_stale_metadata.get(),
             has_refused_batch: self.has_refused_batch.get(),
             software: self.software.take(),
+            usage: self.usage.take(),
             fetch_session: sessions.detach(self.fetch_session.get()),
             unacknowledged: self.unacknowledged.take(),
         }

@@ -37,17 +37,15 @@ fn is_of_brokers(api: ApiKey, version: i16) -> bool {
 }
 
 impl Request {
-    /// Starts or stops the connection's meter, and returns it if the client's request time is
-    /// limited. It counts all work for the connection, so what follows a response, such as its
-    /// encryption, is charged with the next one.
+    /// Returns the connection's meter if the client's request time is limited. It then counts all
+    /// work for the connection, so what follows a response, such as its encryption, is charged with
+    /// the next one.
     pub(super) fn meter(&mut self) -> Option<Meter> {
         let is_broker = is_of_brokers(self.key, self.version)
             && self.is_allowed(Operation::ClusterAction, Resource::CLUSTER);
         let is_limited = !is_broker && self.allowance(QuotaKind::RequestPercentage).is_some();
         self.throttle.is_timed = is_limited;
-        let mut meter = self.peer.meter.borrow_mut();
-        *meter = is_limited.then(|| meter.take().unwrap_or_default());
-        meter.clone()
+        self.peer.usage.borrow_mut().cpu.limit(is_limited)
     }
 
     fn allowance(&self, kind: QuotaKind) -> Option<Allowance> {
@@ -167,7 +165,9 @@ impl Request {
     /// Charges the time of this request to nobody. As in Kafka, that applies to a produce without a
     /// response, which could not tell its client to pause.
     pub(super) fn exempt_time(&self) {
-        self.peer.meter.borrow().as_ref().map(Meter::take);
+        if self.throttle.is_timed {
+            self.peer.usage.borrow_mut().cpu.take_uncharged();
+        }
     }
 
     /// Returns what the answer tells the client, which includes the time that was spent on it.
@@ -175,8 +175,8 @@ impl Request {
         if self.throttle.is_timed
             && let Some(allowance) = self.allowance(QuotaKind::RequestPercentage)
         {
-            let spent = self.peer.meter.borrow().as_ref().map(Meter::take);
-            self.charge_time(allowance, percentage(spent.unwrap_or_default()));
+            let spent = self.peer.usage.borrow_mut().cpu.take_uncharged();
+            self.charge_time(allowance, percentage(spent));
         }
         i32::try_from(self.throttle.pause.get().as_millis()).unwrap_or(i32::MAX)
     }

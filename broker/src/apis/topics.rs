@@ -70,6 +70,7 @@ pub(super) fn authorize(
                 ((generation, topic.id, operation), peer.has_session(&request.session));
             if !is_current || peer.allowed.get() != Some(access) {
                 request.require(operation, Resource::topic(&topic.name))?;
+                peer.usage.borrow_mut().note_topic(topic.id, operation);
                 peer.allowed.set(is_current.then_some(access));
             }
             Ok(())

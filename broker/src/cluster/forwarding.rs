@@ -4,10 +4,13 @@
 use std::cell::Cell;
 use std::time::Duration;
 
+use ringlane_admin::Mode;
 use ringlane_controller::{
-    ClusterImage, Command, CommandError, ControllerError, CreatedTopic, Outcome,
+    ClusterImage, Command, CommandError, Controller, ControllerError, CreatedTopic, Extension,
+    GuardedCommand, Outcome, RecordChange, avoid_cordoned,
 };
 
+use crate::coordinator::internal_topic;
 use crate::shard::Shard;
 
 /// Covers an election after the longest lease.
@@ -44,10 +47,42 @@ pub(super) async fn submit(
     result
 }
 
+/// Gives the controller `command`, changed so that it adds no replica to a cordoned broker. With
+/// `guards`, it is refused whole unless those succeed.
+pub(super) async fn propose(
+    shard: &Shard,
+    (mode, on_failover): (Mode, OnFailover),
+    command: Command,
+    guards: Vec<RecordChange>,
+) -> Result<Outcome, ControllerError> {
+    let controller = shard.controller();
+    let is_internal =
+        |name: &str| internal_topic(name).is_some() || name == ringlane_registry::TOPIC;
+    let (command, errors) = avoid_cordoned(&controller.image(), command, is_internal);
+    let outcome = match (mode, on_failover) {
+        (Mode::Validate, _) => controller.validate(&command),
+        (Mode::Carry, OnFailover::Fail) => submit_once(controller, command, guards).await?,
+        (Mode::Carry, OnFailover::Resend) => submit_command(shard, &command, &guards).await?,
+    };
+    Ok(errors.merge(outcome))
+}
+
+async fn submit_once(
+    controller: &Controller,
+    command: Command,
+    guards: Vec<RecordChange>,
+) -> Result<Outcome, ControllerError> {
+    if guards.is_empty() {
+        return controller.submit(command).await;
+    }
+    controller.submit_extension(Extension::Guarded(GuardedCommand { guards, command })).await
+}
+
 /// Like [`submit`]. A change of topics does not fail because its own first copy has succeeded.
-pub(super) async fn submit_command(
+async fn submit_command(
     shard: &Shard,
     command: &Command,
+    guards: &[RecordChange],
 ) -> Result<Outcome, ControllerError> {
     let (controller, attempts) = (shard.controller(), Cell::new(0));
     // Other commands can replace much of a large image, which its last owner would have to free.
@@ -58,7 +93,7 @@ pub(super) async fn submit_command(
     let before = changes_topics.then(|| controller.image());
     let attempt = async || {
         attempts.update(|count| count + 1);
-        controller.submit(command.clone()).await
+        submit_once(controller, command.clone(), guards.to_vec()).await
     };
     let mut outcome = submit(shard, attempt).await?;
     if let Some(before) = before.filter(|_| attempts.get() > 1) {
@@ -68,7 +103,7 @@ pub(super) async fn submit_command(
 }
 
 /// Replaces the errors of a repeated command where the images show that it has had its effect.
-fn credit_first_attempt(
+pub(super) fn credit_first_attempt(
     command: &Command,
     (before, after): (&ClusterImage, &ClusterImage),
     outcome: &mut Outcome,

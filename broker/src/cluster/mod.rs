@@ -28,6 +28,7 @@ pub(crate) mod remote_heads;
 mod replaced_images;
 mod roles;
 pub(crate) mod topic_creation;
+pub(crate) mod topic_rules;
 mod unfinished_resets;
 mod unsynced;
 
@@ -35,16 +36,15 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ringlane_admin::rules;
 use ringlane_controller::{
     BrokerId, ClusterImage, Command, Controller, ControllerError, Extension, Outcome, TopicDelta,
-    avoid_cordoned,
 };
 use ringlane_reactor::{Instant, Queue};
 use tracing::error;
 
 pub(crate) use self::forwarding::OnFailover;
 use self::replaced_images::ReplacedImages;
-use crate::coordinator::internal_topic;
 use crate::shard::{CONTROLLER_SHARD, Shard};
 
 pub(crate) use internal_topics::grow_internal_topics;
@@ -195,40 +195,37 @@ async fn settle_once(shard: &Rc<Shard>, image: Arc<ClusterImage>) -> bool {
     is_waiting
 }
 
-/// Gives the controller the command that `build` makes on the controller's shard, changed so that
-/// it adds no replica to a cordoned broker.
+/// Gives the controller the command that `build` makes on the controller's shard, as far as it
+/// keeps the rules for topics.
 ///
 /// # Errors
 /// When the controller cannot decide it.
 pub(crate) async fn decide(
     shard: &Rc<Shard>,
-    (mode, on_failover): (Mode, OnFailover),
+    how: (Mode, OnFailover),
     build: impl FnOnce(&Controller) -> Command + Send + 'static,
 ) -> Result<Outcome, ControllerUnavailable> {
     let job = move |shard: &Rc<Shard>| {
         let shard = shard.clone();
         async move {
-            let controller = shard.controller();
-            let is_internal =
-                |name: &str| internal_topic(name).is_some() || name == ringlane_registry::TOPIC;
-            let (command, errors) =
-                avoid_cordoned(&controller.image(), build(controller), is_internal);
-            let outcome = match mode {
-                Mode::Validate => controller.validate(&command),
-                Mode::Carry if on_failover == OnFailover::Fail => {
-                    published(&shard, controller.submit(command).await).await?
-                }
-                Mode::Carry => {
-                    published(&shard, forwarding::submit_command(&shard, &command).await).await?
-                }
+            let command = build(shard.controller());
+            let has_rules =
+                rules::concerns(&shard.controller().image(), &command, topic_rules::is_exempt);
+            let result = match has_rules {
+                true => Box::pin(topic_rules::propose(&shard, how, command)).await,
+                false => forwarding::propose(&shard, how, command, Vec::new()).await,
             };
-            Ok(errors.merge(outcome))
+            match result {
+                Ok(outcome) if how.0 == Mode::Validate => Ok(outcome),
+                result => published(&shard, result).await,
+            }
         }
     };
     shard.router.call(shard, CONTROLLER_SHARD, job).await
 }
 
-/// Proposes `command` and waits until it is in force on this broker.
+/// Proposes a command of the broker itself, and waits until it is in force on this broker. The rules
+/// for topics do not hold: a mirror or a restore that obeyed them would lose records.
 ///
 /// # Errors
 /// As [`decide`].
@@ -236,7 +233,13 @@ pub(crate) async fn submit(
     shard: &Rc<Shard>,
     command: Command,
 ) -> Result<Outcome, ControllerUnavailable> {
-    decide(shard, (Mode::Carry, OnFailover::Fail), move |_| command).await
+    let job = move |shard: &Rc<Shard>| {
+        let (shard, how) = (shard.clone(), (Mode::Carry, OnFailover::Fail));
+        async move {
+            published(&shard, forwarding::propose(&shard, how, command, Vec::new()).await).await
+        }
+    };
+    shard.router.call(shard, CONTROLLER_SHARD, job).await
 }
 
 /// Like [`decide`], for a client's request.

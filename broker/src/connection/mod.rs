@@ -284,7 +284,7 @@ async fn serve(
     let counted = shard.metrics.connect();
     let account = shard.clients.memory.open();
     let open = shard.clients.open.register(account.clone(), stream.clone(), shard.reactor.now());
-    client.activity.replace(Rc::downgrade(&open.1));
+    client.connect(&open.1, shard.reactor.now());
     let connection = Rc::new(Connection {
         shard: shard.clone(),
         stream,

@@ -41,6 +41,7 @@ mod readers;
 mod reading;
 mod remote;
 mod replication;
+mod usage;
 mod visible;
 mod waiting;
 
@@ -53,6 +54,7 @@ pub(crate) use readers::Watch;
 pub(crate) use reading::{Allowed, Batches, Read, ReadPoint};
 pub(crate) use remote::RemoteLog;
 pub(crate) use replication::Alignment;
+use usage::Usage;
 use visible::VisibleBytes;
 use waiting::{Acknowledged, Waiting};
 pub(crate) use waiting::{Acks, Outcome, Wait, Waiter};
@@ -123,6 +125,7 @@ pub(crate) struct Partition {
     pub(crate) in_sync_at: Cell<u64>,
     /// Whether only a mirror may append.
     pub(crate) access: Cell<Access>,
+    pub(crate) usage: Usage,
     role: RefCell<Role>,
     leader_epoch: Cell<LeaderEpoch>,
     /// The epoch since which this broker leads without a break, and where the log ended then.
@@ -215,6 +218,7 @@ impl Partition {
             read_ahead_bytes: Cell::new(0),
             reported_log_start: Cell::new(log.log_start().offset()),
             readers: Readers::default(),
+            usage: Usage::new(log.reactor().now(), log.size_bytes()),
             log,
             remote: OnceCell::new(),
             append_gate: RefCell::default(),
@@ -350,6 +354,8 @@ impl Partition {
         assert!(state.leader_epoch >= self.leader_epoch.get(), "a leader epoch never goes back");
         self.leader_epoch.set(state.leader_epoch);
         self.log.fence(state.leader_epoch);
+        let sizes = (self.visible_bytes.get().appended(), self.log.size_bytes());
+        self.usage.set_in_sync(state.isr.contains(&own), self.log.reactor().now(), sizes);
         let (led, leads) = (self.leads(), state.leader == Some(own));
         if leads && (is_new_epoch || !led) {
             self.log.assign_epoch(state.leader_epoch);
@@ -521,6 +527,8 @@ impl Partition {
         let mut visible_bytes = self.visible_bytes.get();
         visible_bytes.append(batch.bytes().len(), appended.last_offset.plus(1));
         self.visible_bytes.set(visible_bytes);
+        let now = self.log.reactor().coarse_now();
+        self.usage.note_append(now, visible_bytes.appended(), || self.log.size_bytes());
         self.appended.notify_all();
         let is_committed = self.high_watermark.get().offset() > appended.last_offset;
         if is_committed || !self.config.borrow().durable {

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use bytes::Bytes;
+use ringlane_admin::forecast::Trend;
 use ringlane_batch::{BatchView, HighWatermark, LeaderEpoch, Offset, ProducerId, TimestampMs};
 use ringlane_reactor::{FileRange, Reactor};
 use ringlane_remote::{ConsumerId, Head, ReadRequest};
@@ -244,6 +245,17 @@ impl Partition {
         Some((read, aborted))
     }
 
+    fn note_read(&self) {
+        self.usage.read_at.set(Some(self.log.reactor().coarse_now()));
+    }
+
+    /// Returns how its log will grow, and over how many milliseconds that was measured.
+    pub(crate) fn trend(&self) -> (Trend, i64) {
+        let (appended, size) = (self.visible_bytes.get().appended(), self.log.size_bytes());
+        let window = self.usage.window(self.log.reactor().now(), appended, size);
+        (Trend::new(size, window, &self.config()), window.ms)
+    }
+
     fn read_memory(&self, from: Offset, until: Offset, allowed: Allowed) -> Option<Read> {
         let Allowed { bytes_max, at_least_one, .. } = allowed;
         let read = |batches, next_offset| {
@@ -256,6 +268,7 @@ impl Partition {
         if bytes_max == 0 && !at_least_one {
             return read(Batches::default(), from);
         }
+        self.note_read();
         let fetched = self.log.read_cached(from, allowed.bytes_in_memory(), until, at_least_one)?;
         // Slow consumers may hold the memory. The file can then give what the cache may not.
         let is_short = allowed.memory_bytes_max < bytes_max && fetched.next_offset < until;
@@ -340,6 +353,7 @@ impl Partition {
         consumer: ConsumerId,
     ) -> Result<(Read, Vec<AbortedTransaction>), ReadError> {
         let remote = self.remote.get().filter(|_| self.leads()).ok_or(ReadError::Closed)?;
+        self.note_read();
         if from >= remote.head().end.max(self.log_start()) {
             // Local segments were lost before their upload. Consumers skip the gap.
             remote.confirm_gap(self)?;

@@ -5,11 +5,13 @@ use std::cmp::Reverse;
 use std::future::ready;
 use std::rc::Rc;
 
+use ringlane_client::groups::lag::PartitionLag;
 use ringlane_coordinator::group::{GroupSummary, Groups};
-use ringlane_reactor::ShardId;
+use ringlane_reactor::{Instant, ShardId};
 use ringlane_sorted::SortedMap;
 
 use super::metrics_endpoint::{Family, Page};
+use crate::lag::{self, GroupPositions};
 use crate::shard::Shard;
 
 /// One call to the shards copies about so many offsets.
@@ -75,12 +77,13 @@ pub(super) async fn list(shard: &Shard) -> Vec<RankedGroup> {
     all
 }
 
-/// Adds the rows of `groups`, in their order, until the page is full.
+/// Adds the rows of `groups`, in their order, until the page is full. Their leaders are asked for
+/// the lag until `deadline`.
 pub(super) async fn add_rows(
     page: &mut Page,
     shard: &Rc<Shard>,
     mut groups: &[RankedGroup],
-    bounds: &Bounds<'_>,
+    (bounds, deadline): (&Bounds<'_>, Instant),
 ) {
     while !groups.is_empty() && page.room() > 0 {
         let mut rows = 0;
@@ -93,24 +96,33 @@ pub(super) async fn add_rows(
         let ids = std::sync::Arc::<[_]>::from_iter(ids);
         let copy = move |shard: &Rc<Shard>| {
             let own = ids.iter().filter(|(owner, _)| *owner == shard.reactor.shard());
-            ready(Vec::from_iter(own.map(|(_, id)| offsets_of(shard, id))).into_iter())
+            ready(Vec::from_iter(own.map(|(_, id)| positions_of(shard, id))).into_iter())
         };
         let mut copied = shard.router.call_all(shard, copy).await;
-        for RankedGroup { summary, shard: owner, .. } in chunk {
-            let id = summary.group_id.as_str();
+        let next = |it: &RankedGroup| copied.get_mut(usize::from(it.shard.0))?.next();
+        let positions = chunk.iter().map(next).map(Option::unwrap_or_default).collect();
+        for (group, lags) in chunk.iter().zip(lag::explain(shard, positions, deadline).await) {
+            let (id, summary) = (group.summary.group_id.as_str(), &group.summary);
             page.add(
                 Family::GroupMembers,
                 &[id, summary.group_type.as_str()],
                 summary.member_count,
             );
-            let offsets = copied.get_mut(usize::from(owner.0)).and_then(Iterator::next);
-            for (topic, index, offset) in offsets.unwrap_or_default() {
-                let labels = [id, &topic, &index.to_string()];
-                page.add(Family::GroupOffset, &labels, offset);
-                if let Some((start, end)) = bounds.get(&(topic.as_str(), index)) {
-                    page.add(Family::GroupLag, &labels, (end - offset.max(*start)).max(0));
+            for of_topic in lags.chunk_by(|one, other| one.at.0 == other.at.0) {
+                add_topic(page, id, of_topic);
+                for PartitionLag { at: (topic, index, offset), records, .. } in of_topic {
+                    let labels = [id, topic, &index.to_string()];
+                    if let Some(offset) = offset {
+                        page.add(Family::GroupOffset, &labels, offset);
+                    }
+                    let own = bounds.get(&(topic.as_str(), *index));
+                    let own =
+                        own.map(|(start, end)| (end - offset.unwrap_or(0).max(*start)).max(0));
+                    if let Some(records) = records.or(own) {
+                        page.add(Family::GroupLag, &labels, records);
+                    }
+                    shard.reactor.yield_if_due().await;
                 }
-                shard.reactor.yield_if_due().await;
             }
         }
         groups = rest;
@@ -118,14 +130,33 @@ pub(super) async fn add_rows(
     page.leave_out(groups.iter().map(|group| 1 + group.offsets).sum());
 }
 
-/// Returns the topic, the partition and the value of each offset of a group.
-fn offsets_of(shard: &Shard, id: &str) -> Vec<(String, i32, i64)> {
-    let mut offsets = Vec::new();
-    for coordinator in shard.groups.all() {
-        coordinator.sample(|groups| {
-            let all = groups.all_committed(id);
-            offsets.extend(all.map(|(topic, index, at)| (topic.to_owned(), index, at.offset)));
-        });
+/// Adds the rows that sum up a group's partitions of one topic.
+fn add_topic(page: &mut Page, group: &str, rows: &[PartitionLag]) {
+    let (labels, lags) = ([group, rows[0].at.0.as_str()], || rows.iter().map(|row| row.lag));
+    if let Some(ms) = lags().filter_map(|lag| lag.behind_ms).max() {
+        page.add(Family::GroupLagSeconds, &labels, ms as f64 / 1e3);
     }
-    offsets
+    if let Some(ms) = lags().filter_map(|lag| lag.commit_time_ms).max() {
+        page.add(Family::GroupCommitTime, &labels, ms / 1000);
+    }
+    if let lost @ 1.. = lags().map(|lag| lag.lost_records).sum::<i64>() {
+        page.add(Family::GroupLost, &labels, lost);
+    }
+    let states: [(&str, fn(&PartitionLag) -> bool); 4] = [
+        ("stuck", |row| row.lag.stuck_ms.is_some()),
+        ("blocked", |row| row.lag.blocking_producer_id.is_some()),
+        ("uncommitted", |row| row.lag.commit_time_ms.is_none() && row.records > Some(0)),
+        ("unknown", |row| row.records.is_none()),
+    ];
+    for (state, is_in) in states {
+        if let count @ 1.. = rows.iter().filter(|row| is_in(row)).count() {
+            page.add(Family::GroupPartitions, &[labels[0], labels[1], state], count);
+        }
+    }
+}
+
+fn positions_of(shard: &Shard, id: &str) -> GroupPositions {
+    let all =
+        shard.groups.all().into_iter().filter_map(|it| it.sample(|groups| groups.positions(id)));
+    all.max_by_key(|(positions, _)| positions.len()).unwrap_or_default()
 }

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use ringlane_balancer::health::{fault_of, out_of_sync};
 use ringlane_client::health::FaultKind;
@@ -31,6 +32,9 @@ use crate::shard::{Health, Shard};
 
 /// Other tasks run after so many rows.
 const ROWS_AT_ONCE: usize = 500;
+
+/// Prometheus waits 10 s for a page by default.
+const LAG_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Serves the metrics and the probes until the task is dropped. On the controller's shard.
 pub(super) fn start(
@@ -221,14 +225,16 @@ async fn write_page(shard: Rc<Shard>, names: Names) -> String {
     load_metrics::add_topics(&mut page, &shard).await;
     let bounds = add_partitions(&mut page, &shard, &all).await;
     transaction_metrics::add_partitions(&mut page, &shard, &transactions, ROWS_AT_ONCE).await;
-    group_metrics::add_rows(&mut page, &shard, live, &bounds).await;
+    let lag_timeout = if names == Names::Shown { LAG_TIMEOUT } else { Duration::ZERO };
+    let lags = (&bounds, shard.reactor.now() + lag_timeout);
+    group_metrics::add_rows(&mut page, &shard, live, lags).await;
     let mut left = share_metrics::add_rows(&mut page, &shard, &live_queues, 0).await.len();
     load_metrics::add_clients(&mut page, &shard).await;
     add_clients(&mut page, &shard, &all).await;
     // Neither kind of abandoned group may take all room from the other.
     let half = page.room() / 2;
     let rest = share_metrics::add_rows(&mut page, &shard, &idle_queues, half).await;
-    group_metrics::add_rows(&mut page, &shard, idle, &bounds).await;
+    group_metrics::add_rows(&mut page, &shard, idle, lags).await;
     left += share_metrics::add_rows(&mut page, &shard, rest, 0).await.len();
     page.leave_out(left);
     page.finish()

@@ -291,3 +291,24 @@ fn a_password_in_its_period_of_grace_becomes_the_current_one_again() {
     it.admin(0, "apply -f -", FILES, Some("first"));
     assert!(it.may_list("first") && !it.may_list("second"));
 }
+
+#[test]
+fn a_team_can_neither_change_the_rules_nor_see_or_close_connections() {
+    let secured = Secured::start();
+    secured.admin(0, "apply -f -", FILES, Some("three"));
+    secured.admin(0, "topic create hidden", "", None);
+    let team = |line| secured.run_as(&login("shop-app", "three"), line, b"", None);
+    for line in [
+        "rule set shop- --max partitions=9",
+        "rule list",
+        "rule usage",
+        "rule violations",
+        "connection list",
+        "connection close --user shop-admin",
+    ] {
+        let ended = team(line);
+        assert!(ended.code == Some(1) && ended.stderr.contains("permission"), "{}", ended.stderr);
+    }
+    let topics = String::from_utf8(team("topic list").stdout).expect("text");
+    assert!(topics.contains("0 B") && !topics.contains("hidden"), "{topics}");
+}

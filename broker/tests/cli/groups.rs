@@ -187,7 +187,7 @@ fn offsets_are_copied_from_a_group_or_a_file_and_the_list_has_the_lag() {
     let listed = json(&broker, &["group", "list", "--lag"]);
     let lags = [0, 1, 2].map(|at| json!([listed[at]["group"], listed[at]["lag"]]));
     assert_eq!(json!(lags), json!([["copy", 3], ["filed", 1], ["one", 3]]));
-    assert!(run(&broker, &["group", "list"]).ends_with(" 3\n"));
+    assert_eq!(run(&broker, &["group", "list"]).split_whitespace().nth_back(1), Some("3"));
 }
 
 #[test]

@@ -26,6 +26,7 @@ mod positions;
 mod records;
 mod remote;
 mod short_partitions;
+mod tenants;
 mod top;
 mod topics;
 mod transactions;

@@ -301,6 +301,13 @@ tests:
       - series:
           ringlane_group_offset{job="ringlane",instance="b",group="g",topic="u",partition="0"}
         values: 0+0x40
+      # One record is stuck from the start.
+      - series: ringlane_group_lag_seconds{job="ringlane",instance="b",group="g",topic="t"}
+        values: 0+60x40
+      - series: ringlane_group_lag_seconds{job="ringlane-ok",instance="b",group="g",topic="t"}
+        values: 4+0x40
+      - series: ringlane_group_lost_records{job="ringlane",instance="b",group="g",topic="u"}
+        values: _x20 70 stale
     promql_expr_test:
       - expr: group_topic:ringlane_lag_records:sum{topic="u"}
         eval_time: 39m
@@ -308,14 +315,24 @@ tests:
           - labels: group_topic:ringlane_lag_records:sum{job="ringlane",group="g",topic="u"}
             value: 50
     alert_rule_test:
-      - { alertname: RinglaneGroupFallsBehind, eval_time: 14m }
+      - { alertname: RinglaneGroupLostRecords, eval_time: 19m }
+      - alertname: RinglaneGroupLostRecords
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: ringlane, group: g, topic: u }
+            exp_annotations:
+              summary: "g has lost unread records of u."
+              description: >-
+                Raise the retention or add consumers, or delete the group if it is unused.
+      - { alertname: RinglaneGroupFallsBehind, eval_time: 10m }
       - alertname: RinglaneGroupFallsBehind
         eval_time: 39m
         exp_alerts:
           - exp_labels: { severity: warning, job: ringlane, group: g, topic: t }
             exp_annotations:
-              summary: "The lag of g in t keeps growing."
-              description: "Start or add consumers, or delete the group if it is unused."
+              summary: "g is over 5 minutes behind in t."
+              description: >-
+                `ringlane group describe` names the cause. Delete a group that is unused.
 
   - interval: 1m
     input_series:

@@ -40,6 +40,7 @@ impl Scope {
     pub(super) fn of_extension(extension: &Extension) -> Self {
         match extension {
             Extension::AllocateProducerIdsFrom(_) => Self::New(0),
+            Extension::Guarded(guarded) => Self::of_command(&guarded.command),
             Extension::AlterQuorums(all) => Self::only(&all.changes, |change| change.isr.id),
             Extension::ReportLogEnds(all) => Self::only(&all.reports, |report| report.id),
             Extension::AlterRecords(all) => {

@@ -123,6 +123,12 @@ impl ClusterImage {
         self.topics.name_by_unified.get(&*topic_name::unify(name)).map(|found| &**found)
     }
 
+    /// Returns the topics whose names begin with `prefix`, in order of name.
+    pub fn topics_with_prefix<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a Topic> {
+        let later = self.topics.by_name.range(Arc::<str>::from(prefix)..);
+        later.map(|(_, topic)| &**topic).take_while(move |topic| topic.name.starts_with(prefix))
+    }
+
     pub(crate) fn core_counts(&self) -> CoreCounts {
         self.topics.counts.clone()
     }

@@ -2,6 +2,7 @@
 //! share it. [`crate::Admin`] deletes groups and alters their settings.
 
 mod description;
+pub mod lag;
 mod listing;
 mod model;
 mod positions;

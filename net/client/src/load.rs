@@ -4,12 +4,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ringlane_reactor::join_all;
 use ringlane_wire::ErrorCode;
 use serde::{Deserialize, Serialize};
 
 use crate::client::Client;
-use crate::cluster;
 use crate::error::Error;
 use crate::manage::{self, Call};
 use crate::metadata::NodeId;
@@ -298,49 +296,31 @@ impl Load {
 /// # Errors
 /// When no broker can be asked, or none reports. Otherwise failures are in [`Load::missing`].
 pub async fn describe(client: &Client, call: &DescribeLoad) -> Result<Load, Error> {
-    let brokers = cluster::describe(client).await?.brokers;
-    let (fenced, live): (Vec<_>, Vec<_>) = brokers.into_iter().partition(|it| it.is_fenced);
-    if live.iter().any(|broker| client.brokers().iter().all(|known| known.id != broker.id)) {
-        client.refresh(&[]).await?;
-    }
     // A row that misses one broker's list would lack that broker's share in the sum.
     let wider = DescribeLoad { rows: call.rows.saturating_mul(4).max(100), ..call.clone() };
-    let asked = live.iter().map(|broker| Box::pin(ask(client, broker.id, &wider))).collect();
-    let mut missing: Vec<_> = fenced.iter().map(|it| (it.id, "it is fenced".to_owned())).collect();
-    let (mut reports, mut failure) = (Vec::new(), None);
-    for (broker, result) in live.iter().zip(join_all(asked).await) {
-        match result {
-            Some(Ok(report)) => reports.push(report),
-            Some(Err(error)) => {
-                missing.push((broker.id, reason(&error)));
-                failure = Some(error);
-            }
-            None => missing.push((broker.id, format!("no response in {} s", TIMEOUT.as_secs()))),
-        }
-    }
-    if let Some(error) = failure.filter(|_| reports.is_empty()) {
-        return Err(error);
-    }
+    let all = manage::ask_brokers(client, async |node| ask(client, node, &wider).await).await?;
+    let fenced = all.fenced.iter().map(|id| (*id, "it is fenced".to_owned()));
+    let failed = all.failed.iter().map(|(id, error)| (*id, reason(error)));
+    let mut missing = Vec::from_iter(fenced.chain(failed));
+    let reports = all.responses.into_iter().map(|(_, report)| report).collect::<Vec<_>>();
     missing.sort();
     let mut load = Load { missing, ..Load::merge(reports) };
     load.rank(call.rows);
     Ok(load)
 }
 
-/// Returns `None` after a timeout.
-async fn ask(client: &Client, node: NodeId, call: &DescribeLoad) -> Option<Result<Load, Error>> {
-    let once = || client.reactor().timeout(TIMEOUT, manage::call_node(client, node, call));
-    match once().await.ok()? {
-        Ok(load) if load.brokers.iter().any(|broker| broker.seconds == 0.0) => {
-            client.reactor().sleep(WINDOW_MIN).await;
-            once().await.ok()
-        }
-        result => Some(result),
+async fn ask(client: &Client, node: NodeId, call: &DescribeLoad) -> Result<Load, Error> {
+    let load = manage::call_node_within(client, node, TIMEOUT, call).await?;
+    if load.brokers.iter().all(|broker| broker.seconds != 0.0) {
+        return Ok(load);
     }
+    client.reactor().sleep(WINDOW_MIN).await;
+    manage::call_node_within(client, node, TIMEOUT, call).await
 }
 
 fn reason(error: &Error) -> String {
     match error {
+        Error::TimedOut { after, .. } => format!("no response in {} s", after.as_secs()),
         Error::Refused(refusal) if refusal.code != ErrorCode::UNSUPPORTED_VERSION => {
             error.to_string()
         }

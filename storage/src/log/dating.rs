@@ -1,5 +1,5 @@
-//! Passes a log's [append times](super::append_times) on to its copies, so that copying renews no
-//! record's age.
+//! Says when a log's records were written. It also passes the [append times](super::append_times)
+//! on to the log's copies, so that copying renews no record's age.
 
 use std::ops::Range;
 
@@ -7,9 +7,16 @@ use ringlane_batch::{BatchView, LeaderEpoch, Offset};
 
 use super::Log;
 use super::append_times::{AppendTime, is_late};
+use super::read::lookup::segment_max_timestamp;
+use super::read::with_source;
 use crate::checkpoint::log_part::mark_dirty;
+use crate::error::ReadError;
+use crate::segment::{Batch, Source, header_of};
 
-/// When a log's batches with old timestamps were appended.
+/// So many markers and aborted batches are skipped. The batch after them counts as a record.
+const SKIPPED_MAX: usize = 64;
+
+/// When a log's batches were appended.
 pub struct Dating<'a>(pub(super) &'a Log);
 
 impl Dating<'_> {
@@ -27,6 +34,75 @@ impl Dating<'_> {
     /// Returns from when retention counts for `offsets`, unless their timestamps are later.
     pub fn appended_ms(&self, offsets: Range<Offset>) -> Option<i64> {
         self.0.0.state.borrow().appended_ms(offsets)
+    }
+
+    /// Returns when the last record was appended, or `None` if the log is empty. After a startup,
+    /// the first call may read a time index.
+    ///
+    /// # Errors
+    /// `Disk`, `Closed`.
+    pub async fn last_append_ms(&self) -> Result<Option<i64>, ReadError> {
+        let (timestamp_ms, appended_ms) = self.newest().await?;
+        Ok(timestamp_ms.max(appended_ms).map(|ms| ms.min(self.0.0.reactor.wall_clock_ms())))
+    }
+
+    /// Returns the first offset of `offsets` that may have a record for a consumer, and about when
+    /// that was appended. It reads only the headers of batches.
+    ///
+    /// # Errors
+    /// `Disk`, `Closed`.
+    pub async fn first_record(
+        &self,
+        mut offsets: Range<Offset>,
+    ) -> Result<Option<(Offset, i64)>, ReadError> {
+        let (log, mut skipped) = (self.0, 0);
+        while !offsets.is_empty() {
+            let from = offsets.start;
+            let read = async |source: &Source| {
+                source.is_search.set(true);
+                header_of(source, from).await
+            };
+            let Some((batch, segment_end)) = with_source(log, from, read).await? else { break };
+            let Some(batch) = batch else {
+                offsets.start = segment_end.max(from.plus(1));
+                continue;
+            };
+            offsets.start = batch.next_offset();
+            if batch.base_offset >= offsets.end {
+                break;
+            } else if skipped < SKIPPED_MAX && self.is_invisible(&batch).await? {
+                skipped += 1;
+                continue;
+            }
+            // A backfill, or a stream in event time, has all its timestamps moved into the past.
+            let mut delay_ms = 0;
+            if self.appended_ms(from..offsets.end).is_some() {
+                let (timestamp_ms, appended_ms) = self.newest().await?;
+                delay_ms =
+                    appended_ms.unwrap_or(0).saturating_sub(timestamp_ms.unwrap_or(0)).max(0);
+            }
+            let written_ms = batch.max_timestamp.0.saturating_add(delay_ms);
+            return Ok(Some((batch.base_offset.max(from), written_ms)));
+        }
+        Ok(None)
+    }
+
+    async fn is_invisible(&self, batch: &Batch) -> Result<bool, ReadError> {
+        if batch.is_control || batch.record_count == 0 || !batch.is_transactional {
+            return Ok(batch.is_control || batch.record_count == 0);
+        }
+        let aborted = self.0.aborted_transactions(batch.base_offset, batch.next_offset()).await?;
+        Ok(aborted.iter().any(|it| it.producer_id == batch.producer_id))
+    }
+
+    /// Returns the largest timestamp of the last segment with batches, and its last late append.
+    async fn newest(&self) -> Result<(Option<i64>, Option<i64>), ReadError> {
+        let (log, end) = (self.0, self.0.log_end().offset());
+        let is_empty = log.log_start().offset() >= end;
+        let last = log.0.state.borrow().segments.iter().rfind(|it| it.len > 0).map(|it| it.base);
+        let Some(base) = last.filter(|_| !is_empty) else { return Ok((None, None)) };
+        let largest = segment_max_timestamp(log, base).await?.map(|it| it.timestamp.0);
+        Ok((largest.filter(|ms| *ms >= 0), self.appended_ms(base..end)))
     }
 
     /// Returns whether an append of `batch` would count from now instead of from its timestamps.

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use ringlane_batch::{BatchHeader, BatchView, LeaderEpoch, Offset, TimestampMs, peek_len};
 use ringlane_reactor::{Device, File, Reactor};
 
+use super::batch::Batch;
 use super::pages::{CachedRead, SegmentPages};
 use super::walk::{BatchHeaders, ReadHeaders};
 use super::{DirectQueue, Files, OffsetEntry, Searches, TimeEntry};
@@ -431,6 +432,17 @@ pub(crate) async fn headers_near(
     offset: Offset,
 ) -> io::Result<BatchHeaders<&Source>> {
     Ok(BatchHeaders::from(source, source.begin_before(offset).await?.position))
+}
+
+/// Like [`locate`], with all fields of the header. The checksum is not verified.
+pub(crate) async fn header_of(source: &Source, offset: Offset) -> io::Result<Option<Batch>> {
+    let Some(Located { position, len, .. }) = locate(source, offset).await? else {
+        return Ok(None);
+    };
+    let header = source.read_exact(position, BatchHeader::LEN as u64).await?;
+    // A truncation may have replaced the batch since it was located.
+    Located::parse(&header, position, position + len)?;
+    Ok(header.try_into().ok().map(|header| Batch::of(header, position, len, 0)))
 }
 
 /// Returns all bytes of `batch`.

@@ -38,6 +38,7 @@ mod secured;
 pub mod seeds;
 mod streams;
 mod tables;
+mod tenants;
 #[cfg(test)]
 mod tests;
 mod watcher;

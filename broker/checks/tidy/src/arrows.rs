@@ -165,6 +165,7 @@ const ARROWS: &[(&str, &[&str])] = &[
         &[
             "acl",
             "batch",
+            "client",
             "client-metrics",
             "config",
             "controller",

@@ -53,6 +53,10 @@ pub(super) fn find(key: &str) -> Option<Known> {
             Known::WithoutEffect("tiered storage is built in, see docs/tiered-storage.md")
         }
         key if key.starts_with("replica.") => Known::WithoutEffect(STREAM),
+        "client.quota.callback.class" => Known::WithoutEffect(
+            "Ringlane cannot load Java plugins: `ringlane quota` limits rates, and the budgets of \
+             `ringlane rule` protect the disks",
+        ),
         key if key.starts_with("quota.") => {
             Known::WithoutEffect("quotas are set while the broker runs: see `ringlane quota`")
         }

@@ -174,6 +174,14 @@ pub fn total_retention(topic: &TopicConfig) -> Retention {
     Retention { ms: topic.retention_ms, bytes: topic.retention_bytes }
 }
 
+/// Returns the bounds that the settings name for a broker's disk, whatever the cleanup policy.
+pub fn disk_retention(topic: &TopicConfig) -> Retention {
+    match topic.remote_storage_enable && !topic.remote_log_copy_disable {
+        true => local_retention(topic),
+        false => Retention { ms: topic.retention_ms, bytes: topic.retention_bytes },
+    }
+}
+
 /// Returns the bounds of the uploaded segments that stay on disk.
 pub fn local_retention(topic: &TopicConfig) -> Retention {
     let least = |both: [i64; 2]| both.into_iter().filter(|bound| *bound >= 0).min().unwrap_or(-1);

@@ -27,7 +27,7 @@ const TOPIC_IDS_FROM: i16 = 6;
 pub(crate) async fn handle(request: Request) -> Handled {
     let message: TxnOffsetCommitRequest = request.decode()?;
     let authorized = request
-        .require(Operation::Write, Resource::transactional_id(message.transactional_id))
+        .require_transactional_id(message.transactional_id)
         .and_then(|()| request.require(Operation::Read, Resource::group(message.group_id)));
     let store = async |valid| commit(&request, &message, valid).await;
     let commits = commits(&message, request.version);

@@ -3,7 +3,9 @@
 
 mod balance;
 mod clock;
+mod connections;
 mod health;
+mod lag;
 mod load;
 mod managed;
 mod mirror;
@@ -11,7 +13,9 @@ mod monitor;
 mod registry;
 mod remote;
 pub(crate) mod rest;
+mod rules;
 mod share;
+mod usage;
 mod users;
 pub(crate) mod webhooks;
 
@@ -76,10 +80,14 @@ calls! {
     balance::deletions, Describe;
     clock::confirm, Alter;
     clock::describe, Describe;
+    connections::close, Alter;
+    connections::list, Describe;
     health::claimants, Describe;
     health::clock, ClusterAction;
     health::condition, ClusterAction;
     health::faults, Describe;
+    lag::explain;
+    lag::unread, ClusterAction;
     load::describe, Describe;
     managed::alter;
     managed::list;
@@ -100,6 +108,13 @@ calls! {
     remote::restore, Alter;
     remote::take_over, Alter;
     rest::consumer, ClusterAction;
+    rules::check;
+    rules::list, DescribeConfigs;
+    rules::reservations, DescribeConfigs;
+    rules::set, AlterConfigs;
+    rules::violations, DescribeConfigs;
+    usage::activity;
+    usage::growth, Describe;
     users::describe, Alter;
     users::rotate, Alter;
     users::rotating, Describe;
@@ -141,6 +156,16 @@ async fn catch_up(request: &Request) -> Result<(), Failure> {
     cluster::catch_up(&request.shard).await.map_err(failure)
 }
 
+/// Bounds the work for a list of prefixes, each of which costs a pass over its topics.
+fn distinct_prefixes(prefixes: &[String]) -> Result<(), Failure> {
+    const PREFIXES_MAX: usize = rules::RULES_MAX + 1;
+    if prefixes.len() <= PREFIXES_MAX && prefixes.is_sorted_by(|one, next| one < next) {
+        return Ok(());
+    }
+    let text = format!("A request may name {PREFIXES_MAX} prefixes, each once and in order.");
+    Err((ErrorCode::INVALID_REQUEST, text))
+}
+
 async fn run<'a, C: Call, F: Future<Output = Result<C::Response, Failure>>>(
     request: &'a Request,
     body: &[u8],
@@ -155,6 +180,10 @@ async fn run<'a, C: Call, F: Future<Output = Result<C::Response, Failure>>>(
     let call = serde_json::from_slice(body).map_err(|error| {
         (ErrorCode::INVALID_REQUEST, format!("Invalid arguments: {:.200}", error.to_string()))
     })?;
-    serde_json::to_vec(&handler(request, call).await?)
-        .map_err(|error| (ErrorCode::UNKNOWN_SERVER_ERROR, error.to_string()))
+    let response = handler(request, call).await?;
+    let encoded = match C::IS_LARGE {
+        true => request.shard.reactor.offload(true, move || serde_json::to_vec(&response)).await,
+        false => serde_json::to_vec(&response),
+    };
+    encoded.map_err(|error| (ErrorCode::UNKNOWN_SERVER_ERROR, error.to_string()))
 }

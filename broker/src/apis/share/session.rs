@@ -40,7 +40,7 @@ pub(super) fn route<'a>(
     key: PartitionKey,
 ) -> Result<(ShardId, &'a Topic), ErrorCode> {
     let topic = image.topic_by_id(key.0).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)?;
-    request.require(Operation::Read, Resource::topic(&topic.name))?;
+    topics::authorize(request, Operation::Read, &topic.name, Ok(topic))?;
     Ok((topics::owner(&request.shard, topic, key.1.0)?, topic))
 }
 

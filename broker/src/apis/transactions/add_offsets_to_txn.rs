@@ -24,7 +24,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
 }
 
 async fn add(request: &Request, message: &AddOffsetsToTxnRequest<'_>) -> Result<(), ErrorCode> {
-    request.require(Operation::Write, Resource::transactional_id(message.transactional_id))?;
+    request.require_transactional_id(message.transactional_id)?;
     request.require(Operation::Read, Resource::group(message.group_id))?;
     let shard = &request.shard;
     // Clients look for the group coordinator only after this request.

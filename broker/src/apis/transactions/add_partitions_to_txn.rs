@@ -100,7 +100,7 @@ fn denial<'a>(
     if !request.shard.authorizer.is_enabled() {
         return None;
     }
-    if let Err(error_code) = request.require(Operation::Write, Resource::transactional_id(id)) {
+    if let Err(error_code) = request.require_transactional_id(id) {
         return Some(results(named, |_, _| error_code));
     }
     let denied = named.iter().map(|topic| topic.name).filter(|name| {

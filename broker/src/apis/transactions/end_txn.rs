@@ -1,7 +1,6 @@
 //! EndTxn (KIP-98): commits or aborts a transaction. From version 5 on its answer has the producer's
 //! next epoch (KIP-890).
 
-use ringlane_acl::{Operation, Resource};
 use ringlane_coordinator::group::{Producer, RequestToken};
 use ringlane_coordinator::transaction::{
     EndRequest, Response, TransactionResult, TransactionVersion, Transactions,
@@ -46,7 +45,7 @@ fn may_precede_its_records(request: &Request, message: &EndTxnRequest<'_>) -> bo
 }
 
 async fn end(request: &Request, message: &EndTxnRequest<'_>) -> Result<Producer, ErrorCode> {
-    request.require(Operation::Write, Resource::transactional_id(message.transactional_id))?;
+    request.require_transactional_id(message.transactional_id)?;
     let wanted = EndRequest {
         token: RequestToken(0),
         transactional_id: message.transactional_id.to_owned(),

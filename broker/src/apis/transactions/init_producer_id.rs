@@ -39,7 +39,7 @@ pub(crate) async fn handle(request: Request) -> Handled {
 
 fn authorize(request: &Request, transactional_id: Option<&str>) -> Result<(), ErrorCode> {
     match transactional_id {
-        Some(id) => request.require(Operation::Write, Resource::transactional_id(id)),
+        Some(id) => request.require_transactional_id(id),
         // KIP-679: producers are idempotent by default, so that needs no permission of its own.
         None if request.shard.authorizer.may_write_any_topic(&request.session) => Ok(()),
         None => request.require(Operation::IdempotentWrite, Resource::CLUSTER),

@@ -263,7 +263,15 @@ families! {
     GroupOffset: Gauge, "group_offset", ["group", "topic", "partition"],
         "Offset that a group has committed. On the group's coordinator.";
     GroupLag: Gauge, "group_lag_records", ["group", "topic", "partition"],
-        "Retained records after the committed offset, if the coordinator has a replica.";
+        "Retained records after the committed offset, or all of them without a commit.";
+    GroupLagSeconds: Gauge, "group_lag_seconds", ["group", "topic"],
+        "Age of the oldest record that a group has not committed.";
+    GroupCommitTime: Gauge, "group_last_commit_timestamp_seconds", ["group", "topic"],
+        "Time of a group's last commit.";
+    GroupLost: Gauge, "group_lost_records", ["group", "topic"],
+        "Offsets that were deleted before a group committed them. Absent if 0.";
+    GroupPartitions: Gauge, "group_partitions", ["group", "topic", "state"],
+        "Partitions in which a group is stuck, blocked, uncommitted or unknown. Absent if 0.";
     RestCallers: Gauge, "rest_callers", [],
         "Callers of the REST proxy for which it keeps connections to the brokers.";
     RestConsumers: Gauge, "rest_consumers", [], "Consumer instances of the REST proxy.";

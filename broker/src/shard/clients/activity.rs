@@ -3,8 +3,9 @@
 mod pace;
 mod stall;
 
-use std::cell::{Cell, RefCell};
-use std::rc::Rc;
+use std::any::Any;
+use std::cell::{Cell, OnceCell, RefCell};
+use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use ringlane_reactor::{Instant, Notify};
@@ -39,6 +40,8 @@ pub(crate) enum FirstResponse {
 pub(crate) struct Activity {
     pub(super) number: u64,
     pub(super) account: Rc<Account>,
+    /// What the handlers know of its client. A shard's state cannot name their types.
+    pub(crate) client: OnceCell<Weak<dyn Any>>,
     /// `None` once the connection has ended.
     pub(super) stream: RefCell<Option<Stream>>,
     pace: RefCell<Pace>,
@@ -56,6 +59,7 @@ impl Activity {
         Self {
             number,
             account,
+            client: OnceCell::new(),
             stream: Some(stream).into(),
             pace: RefCell::default(),
             stall: RefCell::default(),

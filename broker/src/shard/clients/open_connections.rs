@@ -47,6 +47,11 @@ impl OpenConnections {
         Registration(self.clone(), activity)
     }
 
+    /// Returns those that are open now, the oldest first.
+    pub(crate) fn all(&self) -> Vec<Rc<Activity>> {
+        self.all.borrow().values().cloned().collect()
+    }
+
     /// Closes every connection that has not moved for `idle`. Returns when the stalest of the
     /// others last moved. One that waits for the result of a produce is not idle.
     pub(crate) fn close_idle(&self, now: Instant, idle: Duration) -> Option<Instant> {

@@ -13,7 +13,7 @@ pub(super) mod suspected;
 use std::cell::{Cell, OnceCell, RefCell};
 
 use ringlane_controller::Controller;
-use ringlane_reactor::Instant;
+use ringlane_reactor::{Instant, Semaphore};
 use ringlane_sorted::SortedSet;
 
 use crate::partition::PartitionKey;
@@ -33,6 +33,8 @@ pub(crate) struct ClusterState {
     pub(crate) lacks_clock_steps: Cell<bool>,
     /// When the last catch-up for a client began, and whether it has succeeded.
     pub(crate) catch_up: Cell<Option<(Instant, bool)>>,
+    /// On the controller's shard: held by the command that draws on a budget for topics.
+    pub(crate) budget_turn: Semaphore,
     pub(crate) departed: departed::Departed,
     pub(crate) elections: elections::Elections,
     pub(crate) suspected: suspected::Suspected,

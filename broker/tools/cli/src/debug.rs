@@ -7,6 +7,7 @@ use clap::{Args, Subcommand};
 use regex::Regex;
 use ringlane_acl::Acl;
 use ringlane_client::metrics::{ReadMetrics, WITHHELD};
+use ringlane_client::rules::ListRules;
 use ringlane_client::support::DescribeProcess;
 use ringlane_client::{
     Admin, Client, ConfigResource, ConfigSource, NodeId, balance, cluster, groups, load, log_dirs,
@@ -91,6 +92,7 @@ async fn bundle(client: Client, args: Bundle) -> Result<(), Failure> {
         Box::pin(part(client, "the transactions", deadline, open_transactions(client))),
         Box::pin(part(client, "the quotas", deadline, quota::all(client))),
         Box::pin(part(client, "the ACLs", deadline, acls(client))),
+        Box::pin(part(client, "the rules", deadline, rules(client))),
         Box::pin(brokers(client, deadline, &status["unreachable"])),
         Box::pin(metrics_pages(client, deadline, &args.metrics)),
     ];
@@ -102,6 +104,7 @@ async fn bundle(client: Client, args: Bundle) -> Result<(), Failure> {
         "transactions",
         "quotas",
         "acls",
+        "rules",
         "brokers",
         "metrics",
     ];
@@ -121,6 +124,13 @@ async fn bundle(client: Client, args: Bundle) -> Result<(), Failure> {
     let remedy = "name another file with --out, or - for standard output";
     written.map_err(|error| format!("cannot write {out}: {error}; {remedy}"))?;
     print_line(format!("wrote {out}"))
+}
+
+async fn rules(client: &Client) -> Result<Value, Failure> {
+    match manage::call(client, &ListRules {}).await {
+        Err(error) if error.is_unsupported() => Ok(Value::Null),
+        rules => Ok(json!(rules?)),
+    }
 }
 
 async fn part(

@@ -16,6 +16,7 @@ mod plan;
 mod pruning;
 mod resources;
 mod rollback;
+mod rules;
 mod scalars;
 mod secrets;
 mod step;
@@ -37,8 +38,8 @@ use step::Step;
 
 use crate::loss;
 
-/// Create and update topics, users, ACLs and quotas to match Strimzi KafkaTopic and KafkaUser
-/// files.
+/// Create and update topics, users, ACLs, quotas and rules to match Strimzi KafkaTopic and
+/// KafkaUser files, and TopicRule files.
 ///
 /// The command prints the plan, validates it with the cluster, and applies it. For each topic or
 /// user in the files, it removes the settings, ACLs and quotas that the files omit. Other topics
@@ -95,7 +96,7 @@ pub struct Apply {
     connect: Connect,
 }
 
-/// Print the topics, users, ACLs and quotas as files for `ringlane apply` or Strimzi's operators.
+/// Print the topics, users, ACLs, quotas and rules as files for `ringlane apply` or Strimzi's operators.
 ///
 /// Notes on standard error name what is left out, such as passwords, internal topics, logins with
 /// SCRAM-SHA-256, and the quotas of client ids, of addresses and of the default user.
@@ -105,7 +106,7 @@ pub struct Apply {
   ringlane export --only topics --prefix shop. --cluster my-cluster")]
 pub struct Export {
     /// Only this kind.
-    #[arg(long, value_name = "KIND", value_parser = ["topics", "users"])]
+    #[arg(long, value_name = "KIND", value_parser = ["topics", "users", "rules"])]
     only: Option<String>,
     /// Only names that begin with this.
     #[arg(long, default_value = "", hide_default_value = true)]
@@ -226,14 +227,25 @@ impl Export {
 async fn export(client: Client, args: Export) -> Result<(), Failure> {
     let (mut items, cluster) = (Vec::new(), args.cluster.as_deref());
     let mut notes = omissions::Notes::default();
-    if args.only.as_deref() != Some("users") {
+    let wants = |kind| args.only.as_deref().is_none_or(|only| only == kind);
+    if wants("rules") {
+        match rules::list(&client).await {
+            Ok(mut all) => {
+                all.retain(|rule| rule.prefix.starts_with(&args.prefix));
+                items.extend(all.iter().map(|rule| export::rule(rule, cluster)));
+            }
+            Err(error) if args.only.is_some() => return Err(error.into()),
+            Err(error) => notes.0.push(format!("the rules for topics are left out: {error}")),
+        }
+    }
+    if wants("topics") {
         let is_wanted =
             |name: &str| name.starts_with(&args.prefix) && name != ringlane_registry::TOPIC;
         let (topics, names) = survey::topics(&client, &is_wanted).await?;
         notes.topics(&topics, names.keys().filter(|name| name.starts_with(&args.prefix)));
         items.extend(topics.iter().map(|(name, topic)| export::topic(name, topic, cluster)));
     }
-    if args.only.as_deref() != Some("topics") {
+    if wants("users") {
         let mut users = survey::users(&client).await?.0;
         users.retain(|name, _| !name.is_empty() && model::has_prefix(name, &args.prefix));
         notes.users(&users);

@@ -1,5 +1,6 @@
 //! `ringlane group`: administers classic, consumer, share and streams groups.
 
+mod causes;
 mod config;
 mod describe;
 mod offsets_file;
@@ -17,6 +18,7 @@ use ringlane_reactor::Queue;
 use serde_json::json;
 
 use crate::delete::delete_each;
+use crate::rows::duration;
 
 /// A group's lag that is not known within this time is shown as `-`.
 const LAG_TIMEOUT: Duration = Duration::from_secs(10);
@@ -32,6 +34,7 @@ const LAGS_AT_ONCE: usize = 32;
   ringlane group describe billing shipping --json
   ringlane group reset billing --to earliest                  reprocess all records
   ringlane group reset billing --topic orders --to 2026-05-01T00:00:00Z --dry-run
+  ringlane group reset billing --topic orders -p 3 --to +1    skip one record
   ringlane group reset billing-v2 --from-group billing
   ringlane group config jobs --set share.auto.offset.reset=earliest
   ringlane group delete-offsets billing --topic refunds
@@ -51,7 +54,7 @@ enum Command {
     Delete(Delete),
 }
 
-/// List the groups, each with its lag: the records that it has yet to commit.
+/// List the groups, each with its lag: the records that it has yet to commit, and their age.
 #[derive(Args, Clone)]
 struct List {
     /// Only groups of this type: classic, consumer, share or streams.
@@ -114,7 +117,8 @@ impl Group {
 /// What `describe --json` prints.
 pub(crate) async fn description(client: &Client, id: &str) -> Result<serde_json::Value, Failure> {
     let group = describe::existing(client, id).await?;
-    Ok(describe::as_json(&group, &groups::progress(client, &group).await?))
+    let rows = groups::progress(client, &group).await?;
+    Ok(describe::as_json(&group, &rows, &causes::blockers(client, &rows).await))
 }
 
 fn listing_json(group: &Summary) -> serde_json::Value {
@@ -135,34 +139,39 @@ async fn list(client: Client, args: List) -> Result<(), Failure> {
     }
     let lags = lags(&client, &groups).await;
     if args.json {
-        let row = |(group, lag): (&Summary, Option<i64>)| {
+        let row = |(group, (lag, behind_ms)): (&Summary, Lag)| {
             let mut row = listing_json(group);
-            row["lag"] = json!(lag);
+            (row["lag"], row["behind_ms"]) = (json!(lag), json!(behind_ms));
             row
         };
         return print_json(&groups.iter().zip(lags).map(row).collect());
     }
-    let mut table = Table::new(&["GROUP", "STATE", "PROTOCOL", "TYPE", "LAG"]);
-    for (group, lag) in groups.into_iter().zip(lags) {
+    let mut table = Table::new(&["GROUP", "STATE", "PROTOCOL", "TYPE", "LAG", "BEHIND"]);
+    for (group, (lag, behind_ms)) in groups.into_iter().zip(lags) {
         let lag = lag.map_or("-".into(), |lag| lag.to_string());
         let protocol =
             if group.protocol_type.is_empty() { "-".into() } else { group.protocol_type };
-        table.row(vec![group.id, group.state, protocol, group.kind.to_string(), lag]);
+        let behind = behind_ms.map_or("-".into(), duration);
+        table.row(vec![group.id, group.state, protocol, group.kind.to_string(), lag, behind]);
     }
     print(table.text())
 }
 
-/// The sum over each group's partitions whose lag is known.
-async fn lags(client: &Client, groups: &[Summary]) -> Vec<Option<i64>> {
+/// The records that a group has yet to commit, and the age of the oldest in milliseconds.
+type Lag = (Option<i64>, Option<i64>);
+
+/// Counts the partitions whose lag is known.
+async fn lags(client: &Client, groups: &[Summary]) -> Vec<Lag> {
     let (own, deadline) = (client.clone(), client.reactor().now() + LAG_TIMEOUT);
     let lag = async move |id: String| {
         let sum = async {
             let group = groups::describe(&own, &id).await.ok()??;
             let rows = groups::progress(&own, &group).await.ok()?;
-            rows.iter().filter_map(|row| row.lag).reduce(i64::saturating_add)
+            let records = rows.iter().filter_map(|row| row.lag).reduce(i64::saturating_add);
+            Some((records, rows.iter().filter_map(|row| row.explanation.behind_ms).max()))
         };
         let left = deadline.saturating_since(own.reactor().now());
-        own.reactor().timeout(left, sum).await.ok().flatten()
+        own.reactor().timeout(left, sum).await.ok().flatten().unwrap_or_default()
     };
     let ids = groups.iter().map(|group| group.id.clone()).collect();
     client.reactor().for_each(Queue::Client, LAGS_AT_ONCE, ids, lag).await

@@ -1,6 +1,7 @@
 //! `ringlane topic`: topics are created, listed, described, altered and deleted.
 
 mod delete_records;
+mod listing;
 pub(crate) mod moves;
 mod placement;
 pub(crate) mod replicas;
@@ -11,14 +12,14 @@ use std::cell::Cell;
 use clap::{ArgGroup, Args, Subcommand};
 use ringlane_client::{
     Admin, Client, ConfigChange, ConfigEntry, ConfigResource, ConfigSource, Error, NewTopic,
-    Position, TopicInfo,
+    Position,
 };
 use ringlane_command::amounts::convert_settings;
 use ringlane_command::connect::Connect;
 use ringlane_command::failure::Failure;
 use ringlane_command::key_value;
 use ringlane_command::output::{Table, eprint_line, list, print, print_json, print_line};
-use ringlane_command::selection::{Topics, whole_names};
+use ringlane_command::selection::Topics;
 use ringlane_properties::{Unit, did_you_mean};
 use ringlane_wire::ErrorCode;
 use serde_json::json;
@@ -48,7 +49,7 @@ pub struct Topic {
 #[derive(Subcommand)]
 enum Command {
     Create(Create),
-    List(List),
+    List(listing::List),
     Describe(Describe),
     Alter(Alter),
     Reassign(replicas::Reassign),
@@ -76,22 +77,9 @@ struct Create {
     /// A topic setting, such as retention.ms=7d. May be given more than once.
     #[arg(long = "config", short, value_name = "KEY=VALUE", value_parser = key_value)]
     configs: Vec<(String, String)>,
-    #[command(flatten)]
-    connect: Connect,
-}
-
-/// List the topics.
-#[derive(Args, Clone)]
-struct List {
-    /// Only topics whose whole name matches one of these regular expressions.
-    #[arg(value_name = "PATTERN")]
-    patterns: Vec<String>,
-    /// Include internal topics, such as __consumer_offsets and _schemas.
+    /// Check each topic, also against the rules, and create nothing.
     #[arg(long)]
-    internal: bool,
-    /// As JSON.
-    #[arg(long)]
-    json: bool,
+    dry_run: bool,
     #[command(flatten)]
     connect: Connect,
 }
@@ -168,7 +156,7 @@ impl Topic {
                 convert_settings(&mut args.configs)?;
                 args.connect.clone().run(move |client| create(client, args.clone()))
             }
-            Command::List(args) => args.connect.clone().run(move |c| list_all(c, args.clone())),
+            Command::List(args) => args.connect.clone().run(move |c| listing::run(c, args.clone())),
             Command::Describe(args) => {
                 args.connect.clone().run(move |client| describe(client, args.clone()))
             }
@@ -201,7 +189,11 @@ async fn create_one(client: &Client, name: &str, args: &Create) -> Result<(), Fa
         replication_factor: args.replication_factor,
         configs: args.configs.clone(),
     };
-    let created = match Admin::new(client).create_topic(&topic).await {
+    let result = match args.dry_run {
+        true => validate::creation(client, &topic).await.map(|()| None),
+        false => Admin::new(client).create_topic(&topic).await.map(Some),
+    };
+    let created = match result {
         Err(error)
             if args.if_not_exists && error.code() == Some(ErrorCode::TOPIC_ALREADY_EXISTS) =>
         {
@@ -209,37 +201,10 @@ async fn create_one(client: &Client, name: &str, args: &Create) -> Result<(), Fa
         }
         created => created?,
     };
+    let Some(created) = created else { return print_line(format!("would create {name}")) };
     let count = created.partition_count;
     let partitions = if count == 1 { "partition" } else { "partitions" };
     print_line(format!("created {} with {count} {partitions}, id {}", topic.name, created.id))
-}
-
-async fn list_all(client: Client, args: List) -> Result<(), Failure> {
-    let topics = client.all_topics().await?;
-    let topics = topics.iter().filter(|topic| args.internal || !topic.is_internal);
-    let patterns = whole_names(&args.patterns)?;
-    let topics = topics.filter(|topic| patterns.is_empty() || patterns.is_match(&topic.name));
-    let replicas = |topic: &TopicInfo| topic.partitions.first().map_or(0, |p| p.replicas.len());
-    if args.json {
-        let topic = |topic: &std::rc::Rc<TopicInfo>| {
-            json!({
-                "name": &*topic.name,
-                "id": topic.id.to_string(),
-                "partitions": topic.partitions.len(),
-                "replication_factor": replicas(topic),
-                "internal": topic.is_internal,
-            })
-        };
-        return print_json(&topics.map(topic).collect());
-    }
-    let mut table = Table::new(&["TOPIC", "PARTITIONS", "REPLICAS"]);
-    // Kafka's protocol does not call the registry's topic internal, and the JSON follows it.
-    let shows_schemas = args.internal || !patterns.is_empty();
-    for topic in topics.filter(|topic| shows_schemas || &*topic.name != ringlane_registry::TOPIC) {
-        let counts = [topic.partitions.len().to_string(), replicas(topic).to_string()];
-        table.row([vec![topic.name.to_string()], counts.to_vec()].concat());
-    }
-    print(table.text())
 }
 
 async fn describe(client: Client, args: Describe) -> Result<(), Failure> {

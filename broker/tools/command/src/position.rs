@@ -7,6 +7,7 @@ use ringlane_client::{Client, Error, Isolation, OffsetAt, Position, is_plausible
 use ringlane_properties::Unit;
 
 use crate::failure::Failure;
+pub use last::skip;
 
 /// The values of Kafka's `isolation.level`.
 #[derive(ValueEnum, Clone, Copy)]

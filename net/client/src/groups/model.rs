@@ -6,6 +6,8 @@ use std::str::FromStr;
 
 use serde::Serialize;
 
+use super::lag::Explanation;
+
 /// The protocol that a group's members use.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize)]
 #[serde(rename_all = "lowercase")]
@@ -117,8 +119,11 @@ pub struct Progress {
     /// The high watermark, unless the topic was deleted.
     pub end: Option<i64>,
     /// The offsets left to process. Deleted records do not count, nor those that a share group has
-    /// settled.
+    /// settled. Without a commit, they count from the log start.
     pub lag: Option<i64>,
+    /// The lag in time, and its cause.
+    #[serde(flatten)]
+    pub explanation: Explanation,
     /// The ids of the members that read it. Only a share group has several.
     pub members: Vec<String>,
 }

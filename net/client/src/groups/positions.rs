@@ -3,16 +3,18 @@
 use std::collections::BTreeMap;
 
 use ringlane_wire::ErrorCode;
-use ringlane_wire::messages::OffsetDeleteRequest;
 use ringlane_wire::messages::offset_delete::{
     OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
 };
+use ringlane_wire::messages::{ManageRequest, OffsetDeleteRequest};
 
+use super::lag::{ExplainLag, PartitionLag};
 use super::model::{Group, GroupOffset, GroupType, Progress};
 use super::share_offsets;
 use crate::client::Client;
 use crate::error::Error;
 use crate::group::{commit, fetch_offsets};
+use crate::manage::{self, Call};
 use crate::offsets::{OffsetAt, Position};
 
 /// Returns the committed offsets, or the start offsets of a share group.
@@ -67,12 +69,46 @@ pub async fn progress(client: &Client, group: &Group) -> Result<Vec<Progress>, E
             }
         }
     }
+    for PartitionLag { at: (topic, partition, offset), lag, records } in
+        explain(client, group, &topics).await?
+    {
+        let empty = Progress { topic: topic.clone(), partition, ..Default::default() };
+        let row = topics.entry(topic).or_default().entry(partition).or_insert(empty);
+        row.explanation = lag;
+        if offset.is_none() && row.committed.is_none() {
+            row.lag = records;
+        }
+    }
     // Cached leaders may be outdated. `add_ends` deals with a topic that cannot be described.
     let _ = client.refresh(&topics.keys().map(String::as_str).collect::<Vec<_>>()).await;
     for (topic, rows) in &mut topics {
         add_ends(client, topic, rows).await?;
     }
     Ok(topics.into_values().flat_map(BTreeMap::into_values).collect())
+}
+
+/// Returns nothing where the cluster is Kafka, or an older release.
+async fn explain(
+    client: &Client,
+    group: &Group,
+    topics: &BTreeMap<String, BTreeMap<i32, Progress>>,
+) -> Result<Vec<PartitionLag>, Error> {
+    // So many fit one request.
+    const SHARE_STARTS_MAX: usize = 3000;
+    let rows = topics.values().flat_map(BTreeMap::values);
+    let started = rows.filter(|row| group.kind == GroupType::Share && row.committed.is_some());
+    let starts = Vec::from_iter(started.map(|it| (it.topic.clone(), it.partition, it.committed)));
+    let none = (group.kind != GroupType::Share).then_some(&[][..]);
+    let mut all = Vec::new();
+    for starts in starts.chunks(SHARE_STARTS_MAX).chain(none) {
+        let call = ExplainLag { group: group.id.clone(), share_starts: starts.to_vec() };
+        let request = ManageRequest { name: ExplainLag::NAME, body: &manage::encode(&call)? };
+        match client.call_coordinator(&group.id, &request, manage::decode::<ExplainLag>).await {
+            Err(error) if error.is_unsupported() => break,
+            rows => all.extend(rows?),
+        }
+    }
+    Ok(all)
 }
 
 async fn add_ends(

@@ -82,6 +82,7 @@ mod secured_listeners;
 mod stale_metadata;
 mod stalled_producer;
 mod streams_groups;
+mod tenants;
 mod throttles;
 mod tiered;
 mod topic_becomes_durable;

@@ -284,6 +284,7 @@ impl Clients {
         let posted = Posted::start(brokers, &work, replicas);
         super::library::start(brokers, &work, replicas);
         super::managed::start(brokers, &work, replicas_max);
+        super::tenants::start(brokers, &work, replicas);
         growing::start(brokers, &work, faults);
         super::widening::start(brokers, &work, replicas);
         super::crowding::start(brokers, &work);

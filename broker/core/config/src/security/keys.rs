@@ -52,6 +52,9 @@ const WITHOUT_EFFECT: &[(&str, &str)] = &[
     ("early.start.listeners", "super.users can always connect as nodes during startup"),
 ];
 
+const NO_POLICIES: &str = "Ringlane cannot load Java policies: remove this setting, and bound the \
+     replicas, partitions and settings of topics with `ringlane rule set`";
+
 /// Kafka's settings that are neither implemented nor safe to ignore.
 const UNSUPPORTED: &[(&str, &str)] = &[
     ("security.providers", "Ringlane cannot load Java security providers: remove this setting"),
@@ -61,8 +64,8 @@ const UNSUPPORTED: &[(&str, &str)] = &[
         "pass this file with -Djava.security.properties in KAFKA_OPTS, or set \
          ringlane.ssl.disabled.algorithms",
     ),
-    ("create.topic.policy.class.name", "Ringlane cannot load Java policies: use ACLs instead"),
-    ("alter.config.policy.class.name", "Ringlane cannot load Java policies: use ACLs instead"),
+    ("create.topic.policy.class.name", NO_POLICIES),
+    ("alter.config.policy.class.name", NO_POLICIES),
     (
         "sasl.oauthbearer.assertion.",
         "assertions are not supported: set sasl.oauthbearer.client.credentials.client.id and \

@@ -6,8 +6,9 @@ use bytes::Bytes;
 
 use super::classic::{GroupState, Member};
 use super::coordinator::Groups;
-use super::entry::{Group, View};
+use super::entry::{Entry, Group, View};
 use super::metadata::GroupType;
+use super::offsets::Position;
 
 /// A group of any type in a list.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -104,6 +105,20 @@ impl Groups {
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
         let (id, entry) = self.entries.range::<str, _>((from, Bound::Unbounded)).next()?;
         Some(GroupSummary::new(id, &entry.group))
+    }
+
+    /// Returns where a group is in the partitions that it reads, and whether it has members.
+    pub fn positions(&self, group_id: &str) -> (Vec<Position>, bool) {
+        let Some(Entry { group, offsets, .. }) = self.entries.get(group_id) else {
+            return (Vec::new(), false);
+        };
+        // Consumers that assign partitions themselves never join, and may read only some.
+        let has_subscribed = group.classic().is_none_or(|it| it.uses_consumer_protocol());
+        let reads_all = |topic: &str, has_commit| match group.is_empty() {
+            true => has_subscribed && has_commit,
+            false => group.consumes(topic),
+        };
+        (offsets.positions(&*self.metadata, reads_all), !group.is_empty())
     }
 
     /// Returns the number of groups, which `groups_max` limits.

@@ -86,6 +86,19 @@ pub(super) struct TopicCommit {
     pub(super) offsets: Vec<(i32, CommittedOffset)>,
 }
 
+/// Where a group is in one partition.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Position {
+    /// The topic's name.
+    pub topic: String,
+    /// The partition.
+    pub partition: i32,
+    /// The offset that clients see, if there is one.
+    pub offset: Option<i64>,
+    /// The time of the last commit, and of the first with that offset.
+    pub times_ms: Option<(i64, i64)>,
+}
+
 /// From when the retention of an offset counts. Times are milliseconds since the Unix epoch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Expiry {
@@ -122,9 +135,27 @@ pub(super) struct StoredOffset {
     /// The topic that had the name at the commit. Older records do not say.
     pub(super) topic_id: Option<TopicId>,
     pub(super) at: Offset,
+    /// The time of the first commit of this offset. A consumer that is stuck keeps committing it.
+    pub(super) moved_ms: i64,
 }
 
 impl StoredOffset {
+    pub(super) fn new(committed: CommittedOffset, topic_id: Option<TopicId>, at: Offset) -> Self {
+        Self { moved_ms: committed.commit_timestamp_ms, committed, topic_id, at }
+    }
+
+    fn put(mut self, partitions: &mut BTreeMap<i32, Self>, partition: i32) {
+        match partitions.entry(partition) {
+            Entry::Occupied(mut before) => {
+                if before.get().committed.offset == self.committed.offset {
+                    self.moved_ms = before.get().moved_ms;
+                }
+                before.insert(self);
+            }
+            Entry::Vacant(place) => _ = place.insert(self),
+        }
+    }
+
     /// Returns whether another topic has taken the name. A coordinator that fails or is still
     /// loading misses a deletion, and consumers of the new topic would skip its first records.
     fn is_of_replaced_topic(&self, name: &str, metadata: &dyn Metadata) -> bool {
@@ -232,6 +263,35 @@ impl Offsets {
         }))
     }
 
+    /// Returns where the group is in each partition of the topics that it has begun to read. One
+    /// without a commit is included if the group `reads_all` partitions of its topic.
+    pub(super) fn positions(
+        &self,
+        metadata: &dyn Metadata,
+        reads_all: impl Fn(&str, bool) -> bool,
+    ) -> Vec<Position> {
+        let names = BTreeSet::from_iter(self.topics().chain(self.origins.iter().map(|it| it.0)));
+        let mut all = Vec::new();
+        for topic in names.into_iter().filter_map(|name| metadata.topic(name)) {
+            let (name, stored) = (topic.name, self.committed.get(topic.name));
+            let partitions: BTreeSet<i32> = match reads_all(name, stored.is_some()) {
+                true => (0..topic.partition_count).collect(),
+                false => self.partitions_of(name, metadata).collect(),
+            };
+            all.extend(partitions.into_iter().map(|partition| {
+                let stored = stored.and_then(|all| all.get(&partition));
+                let stored = stored.filter(|it| !it.is_of_replaced_topic(name, metadata));
+                Position {
+                    topic: name.to_owned(),
+                    partition,
+                    offset: self.committed(name, partition, metadata).map(|it| it.offset),
+                    times_ms: stored.map(|it| (it.committed.commit_timestamp_ms, it.moved_ms)),
+                }
+            }));
+        }
+        all
+    }
+
     /// All offsets that can expire, each with its commit time. That of an added partition without a
     /// commit is the latest of its topic.
     pub(super) fn dated<'a>(
@@ -302,9 +362,9 @@ impl Offsets {
         let Some(at) = at else { return };
         let stored = offsets
             .into_iter()
-            .map(|(partition, committed)| (partition, StoredOffset { committed, topic_id, at }));
+            .map(|(partition, committed)| (partition, StoredOffset::new(committed, topic_id, at)));
         match self.committed.get_mut(&*topic).filter(|_| producer.is_none()) {
-            Some(known) => known.extend(stored),
+            Some(known) => stored.for_each(|(partition, it)| it.put(known, partition)),
             None => stored.for_each(|(partition, it)| {
                 self.insert(topic.to_string(), partition, it, producer)
             }),
@@ -321,9 +381,7 @@ impl Offsets {
     ) {
         match producer {
             Some(producer) => self.transactions.insert(producer, topic, partition, offset),
-            None => {
-                self.committed.entry(topic).or_default().insert(partition, offset);
-            }
+            None => offset.put(self.committed.entry(topic).or_default(), partition),
         }
     }
 

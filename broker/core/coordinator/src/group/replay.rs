@@ -66,7 +66,7 @@ impl Replay {
                     let groups = self.transactions.entry(producer.id).or_default();
                     groups.insert(group_id.clone());
                 }
-                let offset = StoredOffset { committed, topic_id, at };
+                let offset = StoredOffset::new(committed, topic_id, at);
                 let offsets = self.offsets.entry(group_id).or_default();
                 offsets.insert(topic, partition, offset, producer);
             }

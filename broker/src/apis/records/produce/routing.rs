@@ -144,7 +144,7 @@ impl Requested {
             return Ok(());
         }
         let id = head.transactional_id.ok_or(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED)?;
-        request.require(Operation::Write, Resource::transactional_id(id))
+        request.require_transactional_id(id)
     }
 }
 

@@ -2,13 +2,15 @@
 
 use ringlane_acl::Acl;
 use ringlane_acl::matching::{self, NeverMatches};
-use ringlane_client::{Admin, Client, ConfigChange, ConfigResource, ScramUsers};
+use ringlane_client::rules::{Rule, SetRule};
+use ringlane_client::{Admin, Client, ConfigChange, ConfigResource, Error, ScramUsers, manage};
 use ringlane_command::failure::Failure;
 use ringlane_command::output::{eprint_line, overwrite_line};
+use ringlane_wire::ErrorCode;
 
-use super::outages;
 use super::plan::Plan;
 use super::step::{Step, TopicChange};
+use super::{outages, rules};
 use crate::topic::{replicas, validate};
 use crate::user::{ITERATIONS_DEFAULT, delete_one};
 use crate::{acl, quota};
@@ -25,9 +27,10 @@ pub(super) async fn validate(
 ) -> Result<Vec<String>, Failure> {
     let mut warnings = Vec::new();
     let mut left_out = Vec::new();
+    let new_rules = Vec::from_iter(plan.steps.iter().filter_map(Step::rule));
     for (at, step) in plan.steps.iter().enumerate() {
         overwrite_line(&format!("validating {} of {}", at + 1, plan.steps.len()));
-        let obstacle = match validate_step(client, step).await {
+        let obstacle = match validate_step(client, step, &new_rules).await {
             Ok(own) if !is_rollback || own.is_empty() => {
                 warnings.extend(own);
                 continue;
@@ -42,11 +45,26 @@ pub(super) async fn validate(
     }
     left_out.into_iter().rev().for_each(|at| drop(plan.steps.remove(at)));
     overwrite_line("");
+    rules::check(client, &plan.steps).await?;
     Ok(warnings)
 }
 
 /// Checks a step. Kafka's API has a dry run only for those of topics and quotas.
-async fn validate_step(client: &Client, step: &Step) -> Result<Vec<String>, Failure> {
+async fn validate_step(
+    client: &Client,
+    step: &Step,
+    new_rules: &[&Rule],
+) -> Result<Vec<String>, Failure> {
+    // The cluster judges by its present rules. `rules::check` has the new ones.
+    let judged = |topic: &str, result: Result<(), Error>| match result {
+        Err(error)
+            if error.code() == Some(ErrorCode::POLICY_VIOLATION)
+                && new_rules.iter().any(|rule| topic.starts_with(&rule.prefix)) =>
+        {
+            Ok(())
+        }
+        result => result,
+    };
     let refuse = |error: NeverMatches| {
         let [_, kind, name, change] = &step.rows()[0];
         Failure::from(format!("the {kind} of {name:?} ({change}): {error}"))
@@ -56,9 +74,12 @@ async fn validate_step(client: &Client, step: &Step) -> Result<Vec<String>, Fail
         Step::SetPassword { user, login: None, .. } => {
             matching::check_user(user).map_err(refuse)?
         }
-        Step::CreateTopic(topic) => validate::creation(client, topic).await?,
+        Step::SetRule { after, .. } => {
+            manage::call(client, &SetRule { rule: after.clone(), validate_only: true }).await?;
+        }
+        Step::CreateTopic(topic) => judged(&topic.name, validate::creation(client, topic).await)?,
         Step::AlterTopic(change) => {
-            validate_change(client, change).await?;
+            validate_change(client, change, judged).await?;
             return Ok(outages::warnings(client, change).await?);
         }
         Step::SetQuota { user, key, after, .. } => {
@@ -69,13 +90,17 @@ async fn validate_step(client: &Client, step: &Step) -> Result<Vec<String>, Fail
     Ok(Vec::new())
 }
 
-async fn validate_change(client: &Client, change: &TopicChange) -> Result<(), Failure> {
+async fn validate_change(
+    client: &Client,
+    change: &TopicChange,
+    judged: impl Fn(&str, Result<(), Error>) -> Result<(), Error>,
+) -> Result<(), Failure> {
     let TopicChange { name, set, unset, .. } = change;
     if !set.is_empty() || !unset.is_empty() {
-        validate::settings(client, name, set, unset).await?;
+        judged(name, validate::settings(client, name, set, unset).await)?;
     }
     if let Some(count) = change.partitions {
-        validate::partitions(client, name, count).await?;
+        judged(name, validate::partitions(client, name, count).await)?;
     }
     if let Some(factor) = change.replicas {
         let minimum = replicas::new_minimum(client, set, unset, false).await;
@@ -110,6 +135,9 @@ async fn take(client: &Client, batch: &[Step]) -> Result<(), Failure> {
     let (admin, users) = (Admin::new(client), ScramUsers::new(client));
     let acls = batch.iter().filter_map(acl_of);
     match &batch[0] {
+        Step::SetRule { after, .. } => {
+            manage::call(client, &SetRule { rule: after.clone(), validate_only: false }).await?;
+        }
         Step::CreateTopic(topic) => _ = admin.create_topic(topic).await?,
         Step::AlterTopic(change) => alter(client, change).await?,
         Step::Grant(_) => acl::requests::create(client, &Vec::from_iter(acls.cloned())).await?,

@@ -1,12 +1,14 @@
-//! Describes a topic or a user as one of Strimzi's resources.
+//! Describes a topic or a user as one of Strimzi's resources, and a rule as one of its own kind.
 
 use std::collections::BTreeMap;
 
 use ringlane_acl::{Acl, PatternType, Permission, ResourceType};
+use ringlane_client::rules::Rule;
 use ringlane_sasl::scram::Hash;
 use serde_json::{Value, json};
 
 use super::model::{CERTIFICATE_PREFIX, CLUSTER_LABEL, QUOTAS, Topic, User};
+use super::rules;
 
 fn resource(kind: &str, name: &str, cluster: Option<&str>, spec: Value) -> Value {
     let mut metadata = json!({ "name": name });
@@ -29,6 +31,13 @@ pub(super) fn topic(name: &str, topic: &Topic, cluster: Option<&str>) -> Value {
         spec["topicName"] = name.into();
     }
     resource("KafkaTopic", &kubernetes_name, cluster, spec)
+}
+
+pub(super) fn rule(rule: &Rule, cluster: Option<&str>) -> Value {
+    let name = kubernetes_name(&format!("{}topics", rule.prefix));
+    let mut resource = resource(rules::KIND, &name, cluster, rules::spec(rule));
+    resource["apiVersion"] = rules::API_VERSION.into();
+    resource
 }
 
 /// Returns `name` if Kubernetes takes it, or else a similar one that a checksum keeps unique.
@@ -62,7 +71,8 @@ pub(super) fn user(principal: &str, user: &User, cluster: Option<&str>) -> Value
         rules.entry(key).or_insert((acl, Vec::new())).1.push(acl.operation.name());
     }
     if !rules.is_empty() {
-        let acls = Vec::from_iter(rules.values().map(|(acl, operations)| rule(acl, operations)));
+        let acls =
+            Vec::from_iter(rules.values().map(|(acl, operations)| acl_rule(acl, operations)));
         spec["authorization"] = json!({ "type": "simple", "acls": acls });
     }
     for (field, key) in QUOTAS {
@@ -74,7 +84,7 @@ pub(super) fn user(principal: &str, user: &User, cluster: Option<&str>) -> Value
     resource("KafkaUser", name, cluster, spec)
 }
 
-fn rule(acl: &Acl, operations: &[&str]) -> Value {
+fn acl_rule(acl: &Acl, operations: &[&str]) -> Value {
     let (first, rest) = acl.resource_type.name().split_at(1);
     let kind = first.to_ascii_lowercase() + rest;
     let mut rule = json!({ "resource": { "type": kind }, "operations": operations });

@@ -7,8 +7,8 @@ use ringlane_command::failure::Failure;
 use ringlane_properties::decode_text;
 use ringlane_reactor::host_files;
 
-use super::kustomize;
 use super::yaml::{self, Document};
+use super::{kustomize, rules};
 
 const FILE_BYTES_MAX: u64 = 64 << 20;
 
@@ -67,8 +67,9 @@ fn add(path: &Path, depth: usize, input: &mut Input) -> Result<(), Failure> {
 fn looks_like_resources(path: &Path) -> bool {
     let bytes = path.is_file().then(|| bytes_of(path).ok()).flatten().unwrap_or_default();
     let text = decode_text(&bytes).unwrap_or_default();
-    text.contains("kafka.strimzi.io/")
-        && (text.contains("KafkaTopic") || text.contains("KafkaUser"))
+    let has = |word| text.contains(word);
+    has("kafka.strimzi.io/") && (has("KafkaTopic") || has("KafkaUser"))
+        || has(rules::API_VERSION) && has(rules::KIND)
 }
 
 fn bytes_of(path: &Path) -> io::Result<Vec<u8>> {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ringlane_acl::Acl;
 use ringlane_client::managed::Names;
+use ringlane_client::rules::Rule;
 use ringlane_properties::Secret;
 use ringlane_sasl::scram::Hash;
 
@@ -58,6 +59,7 @@ pub(super) struct Password {
 pub(super) struct Declared {
     pub(super) topics: BTreeMap<String, Topic>,
     pub(super) users: BTreeMap<String, User>,
+    pub(super) rules: Vec<Rule>,
     pub(super) passwords: BTreeMap<String, Password>,
     /// What must not be deleted because a resource names it, also one that is skipped.
     pub(super) named: Names,
@@ -99,6 +101,8 @@ pub(super) struct Found {
     /// The names of all topics, and whether each is internal.
     pub(super) names: BTreeMap<String, bool>,
     pub(super) users: BTreeMap<String, User>,
+    /// Known only if the files have a rule.
+    pub(super) rules: Vec<Rule>,
     pub(super) has_authorizer: bool,
     /// Known only if a user may be deleted.
     pub(super) super_users: BTreeSet<String>,

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use ringlane_client::NewTopic;
 use ringlane_client::managed::Names;
+use ringlane_client::rules::Rule;
 use ringlane_command::failure::Failure;
 use ringlane_sasl::scram::Hash;
 
@@ -24,6 +25,7 @@ pub(super) struct Plan {
 
 pub(super) fn plan(declared: &Declared, found: &Found, scope: &Scope) -> Result<Plan, Failure> {
     let mut plan = Plan { released: declared.unmanaged.clone(), ..Plan::default() };
+    plan.rules(declared, found, scope);
     for (name, wanted) in &declared.topics {
         plan.topic(name, wanted, found, scope)?;
     }
@@ -41,6 +43,24 @@ pub(super) fn plan(declared: &Declared, found: &Found, scope: &Scope) -> Result<
 }
 
 impl Plan {
+    /// A rule protects the cluster, so only a resource without bounds deletes it.
+    fn rules(&mut self, declared: &Declared, found: &Found, scope: &Scope) {
+        for rule in &declared.rules {
+            let before = found.rules.iter().find(|it| it.prefix == rule.prefix).cloned();
+            if before.as_ref() != Some(rule).filter(|rule| !rule.is_empty()) {
+                self.steps.push(Step::SetRule { before, after: rule.clone() });
+            }
+        }
+        for Rule { prefix, .. } in &found.rules {
+            let is_selected = scope.prefixes.iter().any(|it| prefix.starts_with(it));
+            if is_selected && declared.rules.iter().all(|it| it.prefix != *prefix) {
+                self.notes.push(format!(
+                    "the rule for {prefix} stays: `ringlane rule delete` deletes it"
+                ));
+            }
+        }
+    }
+
     fn topic(
         &mut self,
         name: &str,

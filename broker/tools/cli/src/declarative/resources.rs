@@ -11,6 +11,7 @@ use serde_json::Value;
 
 use super::field::Field;
 use super::model::{CERTIFICATE_PREFIX, CLUSTER_LABEL, Declared, Password, QUOTAS, Topic, User};
+use super::rules;
 use super::secrets::{self, SecretResource};
 use super::yaml::Document;
 
@@ -34,7 +35,7 @@ struct Reader {
     clusters: BTreeSet<String>,
     /// The names of the resources that `--cluster` has left out, by their label.
     other_clusters: BTreeMap<String, Vec<String>>,
-    /// Whether a topic or a user is for this cluster.
+    /// Whether a topic, a user or a rule is for this cluster.
     has_resource: bool,
     /// Where each kind and name was declared.
     places: BTreeMap<(&'static str, String), String>,
@@ -48,8 +49,8 @@ pub(super) fn parse(
     let mut reader = Reader::default();
     for document in documents {
         let kind = document.value["kind"].as_str().unwrap_or_default();
-        let is_read =
-            ["KafkaTopic", "KafkaUser", "Secret"].contains(&kind) || LISTS.contains(&kind);
+        let is_read = ["KafkaTopic", "KafkaUser", "Secret", rules::KIND].contains(&kind)
+            || LISTS.contains(&kind);
         if let Some(error) = document.repeated.clone().filter(|_| is_read) {
             return Err(error.into());
         }
@@ -89,7 +90,15 @@ impl Reader {
             Some(kind @ ("KafkaTopic" | "KafkaUser"))
                 if strimzi.is_some_and(|it| VERSIONS.contains(&it)) =>
             {
-                self.topic_or_user(resource, kind == "KafkaTopic", cluster)
+                self.declare(resource, kind, cluster)
+            }
+            Some(rules::KIND) if version.text()? == Some(rules::API_VERSION) => {
+                self.declare(resource, rules::KIND, cluster)
+            }
+            Some(rules::KIND) => Err(version.error(format!("must be {}", rules::API_VERSION))),
+            // A rule that is skipped would leave the cluster unprotected.
+            _ if version.text()? == Some(rules::API_VERSION) => {
+                Err(resource.get("kind").error(format!("must be {}", rules::KIND)))
             }
             Some("KafkaTopic" | "KafkaUser") => {
                 Err(version.error("must be kafka.strimzi.io/v1 or kafka.strimzi.io/v1beta2"))
@@ -114,16 +123,18 @@ impl Reader {
         }
     }
 
-    fn topic_or_user(
+    fn declare(
         &mut self,
         resource: &Field<'_>,
-        is_topic: bool,
+        kind: &str,
         cluster: Option<&str>,
     ) -> Result<(), Failure> {
-        let metadata = resource.get("metadata");
+        let (metadata, is_topic) = (resource.get("metadata"), kind == "KafkaTopic");
         if let Some(label) = metadata.get("labels").get(CLUSTER_LABEL).text()? {
             if cluster.is_some_and(|wanted| wanted != label) {
-                self.remember_names(resource.value, is_topic);
+                if kind != rules::KIND {
+                    self.remember_names(resource.value, is_topic);
+                }
                 let name = metadata.get("name").text()?.unwrap_or(resource.place).to_owned();
                 self.other_clusters.entry(label.to_owned()).or_default().push(name);
                 return Ok(());
@@ -149,7 +160,12 @@ impl Reader {
             self.declared.notes.push(note);
         }
         self.has_resource = true;
-        if is_topic {
+        if kind == rules::KIND {
+            let rule = rules::parse(&spec)?;
+            self.claim("rule for", &crate::rule::shown(&rule.prefix), spec.place)?;
+            self.declared.rules.extend((mode == Mode::Managed).then_some(rule));
+            Ok(())
+        } else if is_topic {
             self.remember_names(resource.value, true);
             self.topic(name, &spec, mode)
         } else {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use ringlane_acl::{Acl, PatternType, Permission};
 use ringlane_client::NewTopic;
+use ringlane_client::rules::Rule;
 use ringlane_properties::Secret;
 use ringlane_sasl::scram::Hash;
 
@@ -13,6 +14,11 @@ use crate::loss::Change;
 /// One request, or a few that belong together.
 #[derive(Clone, Debug)]
 pub(super) enum Step {
+    /// An empty rule deletes the old one.
+    SetRule {
+        before: Option<Rule>,
+        after: Rule,
+    },
     CreateTopic(NewTopic),
     AlterTopic(TopicChange),
     Grant(Acl),
@@ -74,7 +80,8 @@ impl Step {
     /// cluster refuses to delete the nodes' own.
     pub(super) fn phase(&self) -> u8 {
         match self {
-            Self::CreateTopic(_) | Self::AlterTopic(_) => 0,
+            // The plan has the rules first, and keeps the order within a phase.
+            Self::SetRule { .. } | Self::CreateTopic(_) | Self::AlterTopic(_) => 0,
             Self::Grant(acl) => 1 + u8::from(acl.permission == Permission::Allow),
             Self::SetQuota { after: Some(_), .. } => 3,
             Self::SetPassword { .. } => 4,
@@ -83,6 +90,11 @@ impl Step {
             Self::SetQuota { after: None, .. } => 8,
             Self::DeleteTopic(_) => 9,
         }
+    }
+
+    /// Returns the rule that the step sets.
+    pub(super) fn rule(&self) -> Option<&Rule> {
+        if let Self::SetRule { after, .. } = self { Some(after) } else { None }
     }
 
     /// Returns the change that the step makes, if that may delete records.
@@ -115,6 +127,14 @@ impl Step {
             row(action, "acl", user, if host == "*" { rule } else { format!("{rule} from {host}") })
         };
         vec![match self {
+            Self::SetRule { before, after } => {
+                let (action, change) = match before {
+                    None => ("create", after.to_string()),
+                    Some(before) if after.is_empty() => ("delete", before.to_string()),
+                    Some(before) => ("alter", format!("{before} -> {after}")),
+                };
+                row(action, "rule", &crate::rule::shown(&after.prefix), change)
+            }
             Self::CreateTopic(topic) => {
                 let partitions = topic.partition_count.map(|it| format!("partitions={it}"));
                 let replicas = topic.replication_factor.map(|it| format!("replicas={it}"));

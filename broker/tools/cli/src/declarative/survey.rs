@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ringlane_client::cluster::{self, Reassignment};
 use ringlane_client::managed::{ListManaged, Names};
+use ringlane_client::rules::ListRules;
 use ringlane_client::users::ListRotatingUsers;
 use ringlane_client::{
     Admin, Client, ConfigResource, ConfigSource, Connection, Error, ScramUsers, TopicInfo, manage,
@@ -35,6 +36,9 @@ pub(super) async fn compare(
     if !declared.topics.is_empty() || !prefixes.is_empty() {
         (found.topics, found.names) =
             topics(client, &|name| declared.topics.contains_key(name)).await?;
+    }
+    if !declared.rules.is_empty() {
+        found.rules = manage::call(client, &ListRules {}).await?;
     }
     if declared.users.is_empty() {
         // Only to name the users that stay, which is no reason to fail.

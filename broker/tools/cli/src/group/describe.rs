@@ -11,7 +11,14 @@ use ringlane_command::output::{
 };
 use serde_json::json;
 
+use super::causes::{self, Blockers};
+use crate::rows::duration;
+
 /// Show the state of groups, and the committed offset, lag and consumer of each partition.
+///
+/// BEHIND is the age of the first record that is not committed, and LAST-COMMIT the time since the
+/// last commit. Lines below the table say where the group is stuck on a record, waits for a
+/// transaction, or has lost records unread.
 #[derive(Args, Clone)]
 pub(super) struct Describe {
     /// The ids of the groups.
@@ -40,12 +47,17 @@ pub(super) async fn run(client: Client, args: Describe) -> Result<(), Failure> {
     let (mut failure, mut described, mut is_first) = (None, Vec::new(), true);
     for id in &args.groups {
         match look_up(&client, id, args.json || !args.members).await {
-            Ok((group, rows)) if args.json => described.push(as_json(&group, &rows)),
+            Ok((group, rows)) if args.json => {
+                described.push(as_json(&group, &rows, &causes::blockers(&client, &rows).await));
+            }
             Ok((group, rows)) => {
                 if !std::mem::take(&mut is_first) {
                     print_line("")?;
                 }
-                show(&group, &rows, args.members)?;
+                show(&group, &rows, args.members, client.reactor().wall_clock_ms())?;
+                let lines = causes::lines(id, &rows, &causes::blockers(&client, &rows).await);
+                let blank = lines.first().map(|_| String::new());
+                blank.into_iter().chain(lines).try_for_each(print_line)?;
             }
             Err(error) => {
                 if let Some(earlier) = failure.replace(error) {
@@ -72,8 +84,8 @@ async fn look_up(
     Ok((group, rows))
 }
 
-fn show(group: &Group, rows: &[Progress], shows_members: bool) -> Result<(), Failure> {
-    let table = if shows_members { members(group) } else { partitions(group, rows) };
+fn show(group: &Group, rows: &[Progress], shows_members: bool, now_ms: i64) -> Result<(), Failure> {
+    let table = if shows_members { members(group) } else { partitions(group, rows, now_ms) };
     let count = match group.members.len() {
         1 => "1 member".to_owned(),
         count => format!("{count} members"),
@@ -115,12 +127,24 @@ fn reader(group: &Group, row: &Progress) -> Option<String> {
     }
 }
 
-fn partitions(group: &Group, rows: &[Progress]) -> Table {
+fn partitions(group: &Group, rows: &[Progress], now_ms: i64) -> Table {
     let offset = if group.kind == GroupType::Share { "START" } else { "COMMITTED" };
-    let mut table = Table::new(&["TOPIC", "PARTITION", offset, "END", "LAG", "HOST", "CLIENT-ID"]);
+    let mut table = Table::new(&[
+        "TOPIC",
+        "PARTITION",
+        offset,
+        "END",
+        "LAG",
+        "BEHIND",
+        "LAST-COMMIT",
+        "HOST",
+        "CLIENT-ID",
+    ]);
     for row in rows {
         let mut cells = vec![row.topic.clone(), row.partition.to_string()];
         cells.extend([row.committed, row.end, row.lag].map(or_dash));
+        let commit_ms = row.explanation.commit_time_ms.map(|ms| now_ms.saturating_sub(ms).max(0));
+        cells.extend([row.explanation.behind_ms, commit_ms].map(|ms| or_dash(ms.map(duration))));
         cells.extend(match sole_member(group, row) {
             Some(member) => [&member.host, &member.client_id].map(|text| or_dash(Some(text))),
             None => ["-".to_owned(), or_dash(reader(group, row))],
@@ -157,11 +181,15 @@ fn members(group: &Group) -> Table {
     table
 }
 
-pub(super) fn as_json(group: &Group, rows: &[Progress]) -> serde_json::Value {
+pub(super) fn as_json(group: &Group, rows: &[Progress], blockers: &Blockers) -> serde_json::Value {
     let row = |row: &Progress| {
+        let why = row.explanation;
         json!({
             "topic": row.topic, "partition": row.partition, "committed": row.committed,
             "end": row.end, "lag": row.lag, "member": reader(group, row),
+            "behind_ms": why.behind_ms, "commit_time_ms": why.commit_time_ms,
+            "lost_records": why.lost_records, "stuck_ms": why.stuck_ms,
+            "blocked_by": why.blocking_producer_id.and_then(|id| blockers.get(&id)),
         })
     };
     json!({

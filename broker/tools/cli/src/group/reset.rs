@@ -35,6 +35,21 @@ impl Move {
     }
 }
 
+#[derive(Clone, Copy)]
+enum Target {
+    Place(Place),
+    /// So many records after the committed offset.
+    Skip(u32),
+}
+
+fn target(text: &str) -> Result<Target, String> {
+    match text.strip_prefix('+').map(str::parse) {
+        Some(Ok(count @ 1..)) => Ok(Target::Skip(count)),
+        Some(_) => Err("expected the number of records to skip, as in +1".to_owned()),
+        None => position::parse(text).map(Target::Place),
+    }
+}
+
 /// Set the offsets of a group that has no members.
 ///
 /// The command shows how many offsets the group skips or repeats. At a terminal, it asks first.
@@ -46,10 +61,10 @@ pub(super) struct Reset {
     /// The new position: `earliest`, `latest`, an offset, `-5` for the last five records of each
     /// partition, `-15m` for 15 minutes ago (s, m, h or d), a time (RFC 3339), or `@` and
     /// milliseconds since 1970. An offset that is out of range is clamped to the start or end of
-    /// the log.
-    #[arg(long, value_name = "POSITION", value_parser = position::parse)]
+    /// the log. `+1` skips the next record of the partitions that --partition names.
+    #[arg(long, value_name = "POSITION", value_parser = target)]
     #[arg(allow_hyphen_values = true, group = "source")]
-    to: Option<Place>,
+    to: Option<Target>,
     /// The isolation level that the group reads with. It determines which records --to counts.
     #[arg(long, value_name = "LEVEL", default_value = "read_uncommitted", ignore_case = true)]
     isolation_level: IsolationLevel,
@@ -110,7 +125,8 @@ pub(super) async fn reset(client: Client, args: Reset) -> Result<(), Failure> {
     let committed = committed.into_iter().map(|at| ((at.topic, at.partition), at.offset));
     let committed: BTreeMap<(String, i32), i64> = committed.collect();
     let moved = match args.to {
-        Some(to) => positions(&client, &args, to.fixed(&client), &committed).await?,
+        Some(Target::Place(to)) => positions(&client, &args, to.fixed(&client), &committed).await?,
+        Some(Target::Skip(count)) => skips(&client, &args, count, &committed).await?,
         None => copies(&client, &args).await?,
     };
     let moves = measure(&client, &committed, &moved).await?;
@@ -185,6 +201,37 @@ async fn positions(
     to.check("--to", client, &topics).await?;
     for topic in &topics {
         moved.extend(places(client, args, to, topic).await?);
+    }
+    Ok(moved)
+}
+
+/// The offsets after the next `count` records. Without a commit, those are the first of the log.
+async fn skips(
+    client: &Client,
+    args: &Reset,
+    count: u32,
+    committed: &BTreeMap<(String, i32), i64>,
+) -> Result<Vec<GroupOffset>, Failure> {
+    if args.partitions.is_empty() {
+        let remedy = format!("`ringlane group describe {}` shows where it is stuck", args.group);
+        return Err(Failure::Usage(format!(
+            "--to +{count} needs --topic and --partition; {remedy}"
+        )));
+    }
+    let mut moved = Vec::new();
+    for topic in BTreeSet::from_iter(&args.topics) {
+        let from = BTreeSet::from_iter(&args.partitions).into_iter().map(|&partition| {
+            let offset = committed.get(&(topic.clone(), partition)).copied().unwrap_or(0);
+            OffsetAt { partition, offset, timestamp: -1 }
+        });
+        for from in groups::clamp_to_log(client, topic, &Vec::from_iter(from)).await? {
+            let offset = position::skip(args.isolation_level.into(), client, &from, count).await?;
+            let Some(offset) = offset else {
+                let place = format!("{topic}-{} from offset {}", from.partition, from.offset);
+                return Err(format!("there are too few records in {place} to skip {count}").into());
+            };
+            moved.push(GroupOffset { offset, ..from });
+        }
     }
     Ok(moved)
 }

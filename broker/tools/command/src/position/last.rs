@@ -1,12 +1,12 @@
-//! Finds the last records of a partition. Offsets cannot tell where they begin, because markers,
-//! aborted records and what compaction has removed have offsets too.
+//! Finds the last records of a partition, or the next ones. Offsets cannot tell where they are,
+//! because markers, aborted records and what compaction has removed have offsets too.
 
 use std::ops::Range;
 use std::time::Duration;
 
 use ringlane_batch::{BatchError, batches};
 use ringlane_client::{
-    Client, ConsumerConfig, Error, Extent, Isolation, OffsetAt, Position, fetch_once,
+    Client, ConsumerConfig, Error, Extent, GroupOffset, Isolation, OffsetAt, Position, fetch_once,
 };
 use ringlane_reactor::{Backoff, join_bounded};
 use ringlane_wire::{ApiKey, ErrorCode};
@@ -38,6 +38,22 @@ pub(super) async fn find(
         })
     });
     join_bounded(PARTITIONS_AT_ONCE, searches).await.into_iter().collect()
+}
+
+/// Returns the offset after the first `count` records from `from` on, if the log has so many.
+pub async fn skip(
+    isolation: Isolation,
+    client: &Client,
+    from: &GroupOffset,
+    count: u32,
+) -> Result<Option<i64>, Error> {
+    let GroupOffset { topic, partition, offset } = from;
+    let end = client.list_offsets_as(isolation, topic, &[(*partition, Position::Latest)]).await?[0]
+        .offset;
+    let config = &ConsumerConfig { isolation, max_wait: FETCH_WAIT, ..Default::default() };
+    let log = Log { client, config, topic, partition: *partition };
+    let last = log.offset_of(*offset..end, i64::from(count) - 1).await?;
+    Ok((last < end).then_some(last + 1))
 }
 
 struct Log<'a> {

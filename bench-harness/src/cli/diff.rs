@@ -47,7 +47,7 @@ impl Diff {
         let (first, second) = (read(&self.first)?, read(&self.second)?);
         let (notes, colors) = (notes(&first, &second), Colors(io::stdout().is_terminal()));
         notes.iter().for_each(|note| println!("{}", colors.yellow(note)));
-        print!("{}", table(&first, &second, colors));
+        print!("{}", table(&first, &second, &labels([&self.first, &self.second]), colors));
         let is_valid = first.valid && second.valid;
         if let Some(out) = &self.out {
             self.draw([first, second], &notes, out).map_err(Failure::Failed)?;
@@ -152,12 +152,9 @@ fn read(path: &Path) -> Result<RunResult, Failure> {
     serde_json::from_str(&text).map_err(|error| failed(&error))
 }
 
-fn table(first: &RunResult, second: &RunResult, colors: Colors) -> String {
+fn table(first: &RunResult, second: &RunResult, labels: &[String; 2], colors: Colors) -> String {
     let mut text = String::new();
-    text.push_str(&format!(
-        "  {:<20}{:>22}{:>22}{:>9}\n",
-        "", first.target, second.target, "ratio"
-    ));
+    text.push_str(&format!("  {:<20}{:>22}{:>22}{:>9}\n", "", labels[0], labels[1], "ratio"));
     for (name, unit, of) in rows() {
         let (Some(one), Some(other)) = (of(first), of(second)) else { continue };
         let show = |value: f64| match unit {
@@ -168,9 +165,9 @@ fn table(first: &RunResult, second: &RunResult, colors: Colors) -> String {
         let ratio = if one > 0.0 { format!("{:.2}", other / one) } else { "-".to_owned() };
         text.push_str(&format!("  {name:<20}{:>22}{:>22}{ratio:>9}\n", show(one), show(other)));
     }
-    for result in [first, second] {
+    for (result, label) in [first, second].into_iter().zip(labels) {
         for sentence in &result.judgement.invalid {
-            text.push_str(&colors.red(&format!("INVALID: {}: {sentence}\n", result.target)));
+            text.push_str(&colors.red(&format!("INVALID: {label}: {sentence}\n")));
         }
     }
     text

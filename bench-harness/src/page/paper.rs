@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use super::pictures::standalone;
+use super::png::standalone;
 use super::text::{date, escape};
 use super::{capitalized, document};
 use crate::output::Named;

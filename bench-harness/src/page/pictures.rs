@@ -1,6 +1,7 @@
 //! Charts of the page as files of their own: SVG that carries its style, for a README.
 
-use super::{PRODUCE, STYLE, by_rate, curve_chart, headline};
+use super::png::standalone;
+use super::{PRODUCE, by_rate, curve_chart, headline};
 use crate::compare::{Judged, Report, picture};
 use crate::output::Named;
 
@@ -27,31 +28,16 @@ pub(crate) fn report_pictures(report: &Report) -> Vec<Named> {
     levels.filter_map(draw).chain(headline).chain(pictures).collect()
 }
 
-/// The SVG in a figure, with what it needs to stand alone; none where there was nothing to draw.
-pub(super) fn standalone(figure: &str) -> Option<String> {
-    let from = figure.find("<svg ")?;
-    let (head, body) = figure[from..].split_once('>')?;
-    let body = &body[..body.find("</svg>")?];
-    Some(format!(
-        "{head} xmlns=\"http://www.w3.org/2000/svg\" font-family=\"sans-serif\">\n<style>\n{STYLE}</style>\n\
-         <rect width=\"100%\" height=\"100%\" style=\"fill: var(--paper)\"/>{body}</svg>\n"
-    ))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn a_figure_stands_alone() {
-        let svg =
-            standalone("<figure>\n<svg viewBox=\"0 0 1 1\"><text>a</text></svg>\n</figure>\n");
-        let svg = svg.expect("a picture");
-        assert!(
-            svg.starts_with("<svg viewBox=\"0 0 1 1\" xmlns=")
-                && svg.ends_with("<text>a</text></svg>\n")
-        );
-        assert!(svg.contains("--paper"), "{svg}");
+        let figure = "<figure>\n<svg viewBox=\"0 0 900 9\"><text>a</text></svg>\n</figure>\n";
+        let svg = standalone(figure).expect("a picture");
+        assert!(svg.starts_with("<svg xmlns=") && svg.contains("<text>a</text>"), "{svg}");
+        assert!(svg.contains("fill=\"#ffffff\"") && !svg.contains("var("), "{svg}");
         assert_eq!(standalone("<figure><figcaption>nothing</figcaption></figure>"), None);
     }
 }

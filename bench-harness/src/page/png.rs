@@ -54,7 +54,7 @@ pub(super) fn of_figure(figure: &str, is_dark: bool) -> io::Result<Vec<u8>> {
 
 fn draw(title: &str, figures: &[String], is_dark: bool) -> io::Result<Vec<u8>> {
     let (options, family) = fonts().ok_or_else(|| io::Error::other(NO_FONT))?;
-    let svg = picture(title, figures, &family, is_dark).map_err(io::Error::other)?;
+    let svg = picture(title, figures, &format!("'{family}'"), is_dark).map_err(io::Error::other)?;
     let failed = |error: &dyn std::fmt::Display| {
         io::Error::other(format!("the PNG cannot be drawn: {error}"))
     };
@@ -84,7 +84,7 @@ fn picture(title: &str, figures: &[String], family: &str, is_dark: bool) -> Resu
     let (width, height) = (WIDTH + 2.0 * MARGIN, y);
     Ok(format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{width}\" height=\"{height}\" viewBox=\"0 0 {width} {height}\">\n\
-         <style>{}text {{ font-family: '{family}'; font-size: 14px; }}\ntext.title {{ font-size: 16px; font-weight: bold; }}\n\
+         <style>{}text {{ font-family: {family}; font-size: 14px; }}\ntext.title {{ font-size: 16px; font-weight: bold; }}\n\
          text.tick, text.value {{ font-size: 13px; }}\ntext.value {{ font-weight: bold; }}\ntext.head {{ font-size: 24px; font-weight: bold; }}\n</style>\n\
          <rect width=\"{width}\" height=\"{height}\" fill=\"{}\"/>\n<text class=\"head\" x=\"{MARGIN}\" y=\"{}\" fill=\"{}\">{}</text>\n{inner}</svg>",
         style(is_dark),
@@ -93,6 +93,12 @@ fn picture(title: &str, figures: &[String], family: &str, is_dark: bool) -> Resu
         color("--ink", is_dark),
         escape(title),
     ))
+}
+
+/// One figure as an SVG file. It has margins and plain colours, because image viewers and office
+/// programs know no variables in a style sheet. `None` where there was nothing to draw.
+pub(super) fn standalone(figure: &str) -> Option<String> {
+    picture("", &[figure.to_owned()], "sans-serif", false).ok()
 }
 
 /// The SVG in a figure; none where it says in words that there is nothing.

@@ -14,11 +14,16 @@ pub(super) fn charts(results: &[RunResult]) -> String {
         let lines: Vec<Line> = results.iter().map(line).collect();
         let (x_label, x_ticks) = ("seconds of measured time", seconds_ticks(&lines));
         let chart = Chart { title, x_label, x_ticks, lines, is_continuous: true };
-        notes::below(chart.draw_in(thousands), &invalid)
+        notes::below(chart.draw_in(step_name), &invalid)
     };
     draw("Produce rate: acknowledged records a second", |it| rate(it, |at| at.acknowledged as f64))
         + &draw("Consume rate: records a second for each reader", consume_rate)
         + &draw("Backlog: unread records, counted from the start of each round", backlog)
+}
+
+/// The axis is logarithmic, so its lowest step also stands for none.
+fn step_name(count: f64) -> String {
+    if count <= 1.0 { "0 or 1".to_owned() } else { thousands(count) }
 }
 
 /// How often every record is read.
@@ -31,7 +36,6 @@ fn consume_rate(result: &RunResult) -> Vec<(f64, f64)> {
     rate(result, |at| at.consumed as f64 / readers(result))
 }
 
-/// Like [`backlog`], it draws nothing as 1, because the axis is logarithmic.
 fn rate(result: &RunResult, records: impl Fn(&Second) -> f64) -> Vec<(f64, f64)> {
     let starts = std::iter::once(0.0).chain(result.intervals.iter().map(|at| at.second));
     let point = |(start, at): (f64, &Second)| {

@@ -142,7 +142,8 @@ fn add_topic(page: &mut Page, group: &str, rows: &[PartitionLag]) {
     if let lost @ 1.. = lags().map(|lag| lag.lost_records).sum::<i64>() {
         page.add(Family::GroupLost, &labels, lost);
     }
-    let states: [(&str, fn(&PartitionLag) -> bool); 4] = [
+    type IsIn = fn(&PartitionLag) -> bool;
+    let states: [(&str, IsIn); 4] = [
         ("stuck", |row| row.lag.stuck_ms.is_some()),
         ("blocked", |row| row.lag.blocking_producer_id.is_some()),
         ("uncommitted", |row| row.lag.commit_time_ms.is_none() && row.records > Some(0)),

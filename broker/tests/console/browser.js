@@ -11,6 +11,13 @@ const { CHROMIUM, CONSOLE, RINGLANE } = process.env;
 const ringlane = (command, input = "") =>
   execFileSync(RINGLANE, command.split(" "), { input, encoding: "utf8", stdio: "pipe" });
 
+const produce = (topic, records) =>
+  ringlane(`produce ${topic} --json`, records.map((it) => JSON.stringify(it)).join("\n"));
+
+const parseLines = (text) => text.split("\n").filter(Boolean).map(JSON.parse);
+
+const consume = (topic) => parseLines(ringlane(`consume ${topic} --until-end --json`));
+
 class User {
   constructor(page) {
     this.page = page;
@@ -40,9 +47,14 @@ class User {
     await this.click(verb, within);
   }
 
-  async change(opener, values, verb) {
+  /** With a `question`, the dialog must ask it first. */
+  async change(opener, values, verb, question) {
     await this.click(opener);
     await this.submit(values, verb, this.dialog);
+    if (question) {
+      await this.sees(question);
+      await this.click(`${verb} anyway`);
+    }
     await this.dialog.waitFor({ state: "detached" });
   }
 
@@ -69,7 +81,8 @@ class User {
 async function run(scenario) {
   const browser = await chromium.launch({ executablePath: CHROMIUM, args: ["--disable-gpu"] });
   // The test's own CA is not in the browser's store.
-  const page = await browser.newPage({ ignoreHTTPSErrors: true, timezoneId: "Asia/Tokyo" });
+  const context = await browser.newContext({ ignoreHTTPSErrors: true, timezoneId: "Asia/Tokyo" });
+  const page = await context.newPage();
   const problems = [];
   page.on("pageerror", (error) => problems.push(error.stack));
   page.on("request", (request) => request.url().includes(CONSOLE) || problems.push(request.url()));
@@ -85,4 +98,4 @@ async function run(scenario) {
   }
 }
 
-module.exports = { ringlane, run };
+module.exports = { User, consume, parseLines, produce, ringlane, run };

@@ -2,12 +2,9 @@
 
 const assert = require("node:assert/strict");
 const { spawn } = require("node:child_process");
-const { ringlane, run } = require("./browser.js");
+const { consume, parseLines, produce, ringlane, run } = require("./browser.js");
 
 const MARKUP = "<img/src=x/onerror=alert(1)>&?#";
-
-const produce = (topic, records) =>
-  ringlane(`produce ${topic} --json`, records.map((it) => JSON.stringify(it)).join("\n"));
 
 async function records(user, page) {
   ringlane("topic create orders --partitions 3 --config retention.ms=-1");
@@ -107,8 +104,7 @@ async function exporting(user, page) {
   await user.open("#topic?name=sheet&from=oldest");
   const [name, lines] = await user.exportRecords({});
   await user.sees("Saved 604 records as sheet.jsonl.");
-  const parse = (text) => text.trim().split("\n").map(JSON.parse);
-  assert.deepEqual(parse(lines), parse(ringlane("consume sheet --until-end --json")), name);
+  assert.deepEqual(parseLines(lines), consume("sheet"), name);
   await user.checkAccessibility();
   await user.click("Close");
   const [cutName, csv] = await user.exportRecords({ format: "csv", limit: "3" });
@@ -123,7 +119,7 @@ async function exporting(user, page) {
   await user.sees("1 record shown · 604 offsets searched");
   await user.submit({ field: "id >= 599" }, "Search");
   await user.sees("2 records shown");
-  assert.equal(parse((await user.exportRecords({}))[1]).length, 2);
+  assert.equal(parseLines((await user.exportRecords({}))[1]).length, 2);
   await user.open("#topic?name=orders&field=id=9007199254740993");
   await user.sees("1 record shown");
   const decoded = '"value":{"id":9007199254740993,"item":"rye"},"value_schema_id":1';
@@ -219,9 +215,9 @@ async function changes(user, page) {
   await user.open("#groups");
   await page.getByRole("link", { name: MARKUP }).click();
   await user.sees("Lag0");
-  await user.change("Reset offsets", { from: "oldest" }, "Reset");
+  await user.change("Reset offsets", { from: "oldest" }, "Reset", "repeat up to 1 of");
   await user.sees("Lag1");
-  await user.change("Reset", { from: "newest" }, "Reset");
+  await user.change("Reset", { from: "newest" }, "Reset", "skip up to 1 of");
   await user.sees("Lag0");
   await user.open("#topic?name=new&tab=groups");
   await page.getByRole("link", { name: MARKUP }).click();
@@ -231,9 +227,6 @@ async function changes(user, page) {
   await user.change("Delete topic", { name: "new" }, "Delete");
   assert.doesNotMatch(ringlane("topic list"), /new/);
 }
-
-const consume = (topic) =>
-  ringlane(`consume ${topic} --until-end --json`).trim().split("\n").map(JSON.parse);
 
 /** Returns the stored bytes of a record's key or value in hex, or null. */
 function stored(record, part) {
@@ -378,6 +371,7 @@ const PAGES = {
   "#topic?name=orders&tab=partitions": "Broker 1",
   "#topic?name=orders&tab=groups": "billing",
   "#load": "Broker 1",
+  "#connections": /No such connection|User:/,
   "#groups": "orders",
   "#group?id=billing": "No consumer is running.",
   "#schemas": "PROTOBUF",
@@ -471,11 +465,10 @@ async function resendingSeveral(user, page) {
   await user.checkAccessibility();
   await user.click("Send selected again");
   await user.click("Send", user.dialog);
-  await user.sees("Nothing was sent.");
+  await user.sees("It is not sent.");
   await user.checkAccessibility();
   assert.equal(consume("jobs").length, 3);
-  await user.dialog.getByLabel("Send anyway").check();
-  await user.click("Send", user.dialog);
+  await user.click("Send anyway");
   await user.sees("2 records written to jobs. Left out as gone: 1 record.");
   assert.equal(await page.getByRole("checkbox", { name: /^Select/, checked: true }).count(), 0);
 
@@ -483,6 +476,7 @@ async function resendingSeveral(user, page) {
   await user.click("Send selected again");
   await user.submit({ to: "jobs", partitioner: "murmur2" }, "Send", user.dialog);
   await user.sees("Its partition is 6, but the key has records in partition 5.");
+  await user.click("Back");
   await user.submit({ partitioner: "" }, "Send", user.dialog);
   await user.sees("Written to jobs, partition 5, at offset 1.");
   const copies = consume("jobs").filter((it) => it.offset > 0);
@@ -508,7 +502,7 @@ async function registering(user, page) {
   await user.sees("This schema is compatible.");
   await user.submit({ text: avro(id, total) }, "Register", user.dialog);
   await user.sees("This schema is not compatible.");
-  await user.dialog.locator("pre").getByText("total").waitFor();
+  await user.dialog.locator("li").getByText("total").waitFor();
   await user.checkAccessibility();
   assert.deepEqual(versions(), before);
   await user.click("Cancel");
@@ -559,7 +553,7 @@ async function readOnly(user, page) {
   await user.open("");
   await user.sees("1 of 1");
   await page.context().setOffline(true);
-  await user.sees("What you see is out of date.");
+  await user.sees("What you see is out of date");
   await page.context().setOffline(false);
   await page.getByRole("alert").waitFor({ state: "detached" });
 }

@@ -245,11 +245,15 @@ impl Client {
     // Connections.
 
     /// A connection to some broker: one that is there, else a known one, else a bootstrap address.
-    pub(crate) async fn any_broker(&self) -> Result<Connection, Error> {
-        let mut addresses: Vec<Rc<str>> = {
+    ///
+    /// # Errors
+    /// No broker accepts a connection.
+    pub async fn any_broker(&self) -> Result<Connection, Error> {
+        let mut addresses = Vec::<Rc<str>>::new();
+        if !self.config().stays_with_bootstrap {
             let metadata = self.0.metadata.borrow();
-            metadata.brokers.values().map(|broker| broker.address.clone()).collect()
-        };
+            addresses.extend(metadata.brokers.values().map(|broker| broker.address.clone()));
+        }
         addresses.extend(self.config().bootstrap.iter().map(|address| address.as_str().into()));
         let existing =
             addresses.iter().find_map(|address| self.0.pool.existing(Purpose::Control, address));

@@ -7,6 +7,9 @@ use std::time::Duration;
 pub struct ClientConfig {
     /// `host:port` of brokers that can tell about the cluster (`bootstrap.servers`).
     pub bootstrap: Vec<String>,
+    /// Whether a request that any broker can serve goes to a bootstrap address. A service inside a
+    /// broker sets it, because its own broker runs whenever it does, while another may hang.
+    pub stays_with_bootstrap: bool,
     /// What the client calls itself (`client.id`).
     pub client_id: String,
     /// How long a connection may take to be made (`socket.connection.setup.timeout.ms`).
@@ -36,6 +39,7 @@ impl ClientConfig {
     pub fn new(bootstrap: impl IntoIterator<Item = impl Into<String>>) -> Self {
         Self {
             bootstrap: bootstrap.into_iter().map(Into::into).collect(),
+            stays_with_bootstrap: false,
             client_id: "ringlane".into(),
             connect_timeout: Duration::from_secs(10),
             request_timeout: Duration::from_secs(30),

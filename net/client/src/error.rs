@@ -120,6 +120,16 @@ impl ErrorResponse {
         let message = self.message.as_deref().filter(|_| self.code == ErrorCode::INVALID_RECORD)?;
         PHRASES.into_iter().find(|(phrase, _)| message.contains(phrase)).map(|(_, fault)| fault)
     }
+
+    /// Returns the broker's reason. Of Kafka's list of invalid records, that is the first one's.
+    pub fn reason(&self) -> &str {
+        let own = self.message.as_deref().filter(|message| !message.is_empty());
+        let first = own.and_then(|all| {
+            let (_, first) = all.split_once("RecordError(batchIndex=")?;
+            Some(first.split_once(", message='")?.1.split_once("')")?.0)
+        });
+        first.or(own).unwrap_or(self.code.message())
+    }
 }
 
 impl Error {

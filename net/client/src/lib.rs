@@ -35,6 +35,7 @@ mod client;
 pub mod clock;
 pub mod cluster;
 mod config;
+pub mod configs;
 mod connection;
 mod consumer;
 mod error;
@@ -44,6 +45,7 @@ pub mod health;
 pub mod keys;
 pub mod load;
 pub mod log_dirs;
+pub mod loss;
 pub mod manage;
 pub mod managed;
 mod metadata;
@@ -84,7 +86,7 @@ pub use group::{
     Subscription,
 };
 pub use metadata::{BrokerInfo, NodeId, PartitionInfo, TopicInfo};
-pub use offsets::{OffsetAt, Position, is_plausible_timestamp};
+pub use offsets::{OffsetAt, Position, epoch_nanos, is_plausible_timestamp};
 pub use producer::{
     Acknowledged, Acks, Delivery, FailedRecords, Ledger, Producer, ProducerConfig, ProducerRecord,
     RetiredId, SendCounts, Throttles, murmur2,

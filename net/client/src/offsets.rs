@@ -25,6 +25,13 @@ pub enum Position {
     Timestamp(i64),
 }
 
+/// Returns the nanoseconds since 1970 if `number` can be a time from 2001 to 2286, in seconds or in
+/// thousandths, millionths or billionths of them.
+pub fn epoch_nanos(number: i64) -> Option<i128> {
+    let digits = number.checked_ilog10().filter(|digits| [9, 12, 15, 18].contains(digits))?;
+    Some(i128::from(number) * 10_i128.pow(18 - digits))
+}
+
 /// Returns whether a number that a person has given can be meant as milliseconds since 1970: it is
 /// 0, or a time from 1973 to 2286. The present in seconds is below that, and in microseconds above.
 pub fn is_plausible_timestamp(ms: i64) -> bool {

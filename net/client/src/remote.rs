@@ -83,6 +83,16 @@ impl Status {
         topic.unreadable = topic.unreadable.take().or(other.unreadable);
     }
 
+    /// Returns those problems that keep the cluster from being healthy.
+    pub fn faults(&self) -> Vec<String> {
+        let unreadable = self.topics.iter().filter(|(_, topic)| topic.unreadable.is_some());
+        let unreadable =
+            unreadable.map(|(name, _)| format!("the tiered data of topic {name} cannot be read"));
+        let is_paused = !self.topics.is_empty() && self.brokers.iter().any(|it| it.lacks_ownership);
+        let paused = "uploads are paused until `remote restore --take-over`";
+        unreadable.chain(is_paused.then(|| paused.to_owned())).collect()
+    }
+
     /// Returns a sentence for each error of a broker or a topic.
     pub fn problems(&self) -> Vec<String> {
         let brokers = self

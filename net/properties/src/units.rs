@@ -199,6 +199,15 @@ pub fn months_warning(key: &str, value: &str) -> Option<String> {
     })
 }
 
+/// Says what `value` means for the setting `key`, if it has a unit or is a retention: a plain
+/// retention is easily taken for days or hours.
+pub fn meaning(key: &str, value: &str) -> Option<String> {
+    let plain = value.trim().parse().ok().filter(|_| key.contains("retention"));
+    let amount = in_unit_of_setting(key, value).ok()?.map(i64::unsigned_abs).or(plain)?;
+    let words = Unit::of_setting(key)?.describe(amount);
+    Some(months_warning(key, value).unwrap_or_else(|| format!("{key}={value} means {words}")))
+}
+
 fn split_while(text: &str, belongs: fn(char) -> bool) -> (&str, &str) {
     text.split_at(text.find(|it| !belongs(it)).unwrap_or(text.len()))
 }

@@ -21,7 +21,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("ringlane-tuning", &["reactor"]),
     ("ringlane-properties", &["reactor"]),
     ("ringlane-transport", &["sasl", "properties", "wire", "reactor"]),
-    ("ringlane-client", &["acl", "transport", "sasl", "wire", "batch", "reactor"]),
+    ("ringlane-client", &["acl", "properties", "transport", "sasl", "wire", "batch", "reactor"]),
     ("ringlane-http", &["properties", "transport", "reactor"]),
     ("ringlane-service", &["http", "client", "transport", "sasl", "wire", "reactor"]),
     (

@@ -162,7 +162,18 @@ fn alteration(
             let text = format!("Error due to duplicate config keys: {}", config.name);
             return Err((ErrorCode::INVALID_REQUEST, text));
         }
-        changes.push(change(&target, config, &settings, image)?);
+        let change = change(&target, config, &settings, image)?;
+        if matches!((&target, &change), (ConfigResource::Broker(Some(_)), ConfigChange::Set { .. }))
+            && is_cluster_wide(config.name)
+        {
+            let text = format!(
+                "Cannot set {} for one broker, because one balancer serves the whole cluster: set \
+                 it for all brokers",
+                config.name
+            );
+            return Err((ErrorCode::INVALID_REQUEST, text));
+        }
+        changes.push(change);
     }
     if let ConfigResource::Topic(name) = &target {
         let overrides = overrides_after(image, name, &changes);
@@ -180,6 +191,11 @@ fn alteration(
         .map_err(|text| (ErrorCode::INVALID_CONFIG, text))?;
     changes.extend(cordon_announcement(node, image, &target, &changes)?);
     Ok(ConfigAlteration { resource: target, changes })
+}
+
+/// The balancer runs on any one broker. Only its throttle is applied by each.
+fn is_cluster_wide(key: &str) -> bool {
+    key.strip_prefix("ringlane.balance.").is_some_and(|rest| rest != "throttled.rate")
 }
 
 /// Checks a change of `cordoned.log.dirs`. Returns what other brokers must learn together with it.

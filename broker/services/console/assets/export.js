@@ -40,7 +40,8 @@ function jsonHeaders({ headers }) {
 }
 
 /**
- * As `ringlane consume --json` prints it. `ringlane produce --json` refuses a line with `error`.
+ * As `ringlane consume --json` prints it. `ringlane produce --json` refuses a line with `error` or
+ * `transaction`.
  * @type {Format["line"]}
  */
 function jsonLine(topic, record) {
@@ -52,6 +53,7 @@ function jsonLine(topic, record) {
     jsonField("key", key),
     jsonField("value", value),
     `"headers":${jsonHeaders(record)}`,
+    record.uncommitted && `"transaction":"${record.uncommitted}"`,
     error && `"error":${JSON.stringify(error)}`,
   ];
   return `{${fields.filter(Boolean).join(",")}}\n`;
@@ -76,7 +78,7 @@ const csvField = (payload) => [
 /** @type {Format["line"]} */
 function csvLine(_, record) {
   const { partition, offset, timestamp, key, value } = record;
-  const rest = [csvCell(jsonHeaders(record)), csvCell(defect(record) ?? "")];
+  const rest = [csvCell(jsonHeaders(record)), csvCell(defect(record) ?? ""), record.uncommitted];
   return `${[partition, offset, timestamp, ...csvField(key), ...csvField(value), ...rest]}\r\n`;
 }
 
@@ -86,7 +88,8 @@ export const FORMATS = {
   csv: {
     extension: "csv",
     // Without the byte order mark, Excel does not read UTF-8.
-    start: "\ufeffpartition,offset,timestamp,key,key_format,value,value_format,headers,error\r\n",
+    start:
+      "\ufeffpartition,offset,timestamp,key,key_format,value,value_format,headers,error,transaction\r\n",
     line: csvLine,
   },
 };

@@ -41,8 +41,8 @@ export const byteRate = (value) => (value == null ? UNKNOWN : `${bytes(value)}/s
 /** @param {number | undefined} value */
 export const rate = (value) => (value == null ? UNKNOWN : `${count(Math.round(value))}/s`);
 
-/** @param {number} ms */
-export const duration = (ms) => scaled(ms, TIMES);
+/** @param {number | null | undefined} ms */
+export const duration = (ms) => (ms == null ? UNKNOWN : ms === 0 ? "0 s" : scaled(ms, TIMES));
 
 /**
  * The local time, as `2026-01-31 12:00:00.000`.

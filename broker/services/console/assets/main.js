@@ -2,6 +2,7 @@
 
 import { get } from "./api.js";
 import { brokerPage } from "./pages/broker.js";
+import { connectionsPage } from "./pages/connections.js";
 import { groupPage } from "./pages/group.js";
 import { groupsPage } from "./pages/groups.js";
 import { loadPage } from "./pages/load.js";
@@ -28,6 +29,7 @@ const PAGES = [
   { name: "overview", render: overviewPage },
   { name: "broker", section: "overview", render: brokerPage },
   { name: "load", render: loadPage },
+  { name: "connections", render: connectionsPage },
   { name: "topics", render: topicsPage },
   { name: "topic", section: "topics", render: topicPage },
   { name: "groups", render: groupsPage },
@@ -59,7 +61,12 @@ function route() {
   }
   view = new View(location.hash, session.is_writable);
   const page = PAGES.find(({ name }) => name === view?.page);
-  const main = h("main", { tabindex: -1 }, page?.render(view) ?? heading("No such page"));
+  const main = h(
+    "main",
+    { tabindex: -1 },
+    page?.render(view) ?? heading("No such page"),
+    view.freshness,
+  );
   document.body.replaceChildren(sidebar(session, page?.section ?? view.page), main, toasts);
   document.title = `${main.querySelector("h1")?.textContent} · Ringlane`;
   scrollTo(0, 0);

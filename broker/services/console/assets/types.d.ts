@@ -24,7 +24,10 @@ interface Resources {
   "topic/subject": Subject | null;
   schema: SchemaVersion;
   groups: GroupListing[];
-  group: { group: Group; progress: Progress[] };
+  group: { group: Group; progress: Progress[]; total: TotalLag; causes: string[] };
+  connections: { rows: Connection[]; total: number; missing: [number, string][] };
+  rules: Rule[];
+  "records/loss": string[];
   transactions: TransactionListing[];
   transaction: Transaction;
   moves: Balance;
@@ -35,28 +38,62 @@ interface Resources {
   acls: Acl[] | null;
 }
 
-/** What POST returns for each path. */
-interface Results extends Record<
-  | "topic"
-  | "partitions"
-  | "settings"
-  | "offsets"
-  | "moves"
-  | "quota"
-  | "user"
-  | "acl"
-  | "compatibility",
-  {}
-> {
+/** What a POST that changes nothing returns for each path. */
+interface Queries {
   session: { session: string };
   search: RecordPage;
-  record: { partition: number; offset: Int; doubt: string | null };
-  "record/resend": RecordPlace;
   "record/resend/check": { doubts: string[] };
-  schema: { id: number };
-  "schema/check": { is_compatible: boolean; messages?: string[] };
+  "schema/check": { is_compatible: boolean; reasons: string[]; version?: number };
   "groups/summaries": (GroupSummary | null)[];
-  "moves/plan": { moves: Move[]; core_moves: unknown[]; notes: string[] };
+  "moves/plan": Plan;
+}
+
+/** What any other POST returns for each path. */
+interface Results extends Record<
+  "partitions" | "offsets" | "moves" | "quota" | "user" | "acl" | "compatibility",
+  {}
+> {
+  /** What each time and size means. */
+  topic: string[];
+  settings: string[];
+  record: { partition: number; offset: Int };
+  "record/resend": RecordPlace;
+  schema: { id: number; version: number | null };
+}
+
+interface Plan {
+  brokers: { id: number; before: PlannedLoad; after: PlannedLoad }[];
+  moves: Move[];
+  core_moves: unknown[];
+  blocked: Balance["blocked"];
+  notes: string[];
+}
+
+interface PlannedLoad {
+  replicas: number;
+  leaders: number;
+  size_bytes: Int;
+}
+
+interface Connection {
+  broker: number;
+  user: string;
+  address: string;
+  client_id: string;
+  software: string;
+  version: string;
+  age_ms: number;
+  cpu_us: number;
+  writes: string[];
+  reads: string[];
+}
+
+interface Rule {
+  prefix: string;
+  bounds: string;
+  partitions_max: Int | null;
+  bytes_max: Int | null;
+  reserved: { topics: number; partitions: number; bytes: Int; unlimited_topics: number };
 }
 
 interface Session {
@@ -69,6 +106,7 @@ interface Session {
 
 interface Overview {
   health: Health;
+  faults: { kind: string; text: string }[];
   reports: { id: number; error: string | null; sample: Sample | null }[];
 }
 
@@ -186,6 +224,7 @@ interface Topic {
   replication: number;
   offline: number;
   under_replicated: number;
+  is_below_minimum: boolean;
   records: Int | null;
   bytes: Int | null;
   is_lower_bound: boolean;
@@ -247,6 +286,8 @@ interface KafkaRecord {
   uncommitted: "aborted" | "open" | "unknown" | null;
   /** What a dead letter stands for. */
   original: RecordPlace | null;
+  /** Added by the page, from the response that had the record. */
+  topic_id?: string;
   error: string | null;
 }
 
@@ -259,6 +300,7 @@ interface RecordPage {
   offline_partitions: number;
   held_partitions: number;
   topic_id: string;
+  log_starts: [number, Int][];
 }
 
 interface Subject {
@@ -286,11 +328,15 @@ interface GroupListing {
   state: string;
 }
 
-interface GroupSummary {
-  members: number;
-  topics: string[];
+interface TotalLag {
   lag: Int | null;
   is_lower_bound: boolean;
+  behind_ms: number | null;
+}
+
+interface GroupSummary extends TotalLag {
+  members: number;
+  topics: string[];
 }
 
 interface Group extends GroupListing {
@@ -315,6 +361,8 @@ interface Progress {
   committed: Int | null;
   end: Int | null;
   lag: Int | null;
+  behind_ms: number | null;
+  commit_time_ms: number | null;
   members: string[];
 }
 
@@ -323,6 +371,8 @@ interface TransactionListing {
   producer_id: Int;
   state: string;
   coordinator: number;
+  open_ms: number | null;
+  partitions: [string, number][];
 }
 
 interface Transaction {
@@ -400,6 +450,7 @@ interface TieredTopic {
   pending_bytes: Int;
   remote_bytes: Int;
   remote_segments: number;
+  unreadable?: string;
   error: string | null;
 }
 

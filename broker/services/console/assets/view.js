@@ -1,12 +1,19 @@
 // What a page gets from the router: its parameters, and polling that ends when the user leaves.
 
 import { ApiError } from "./api.js";
+import { time } from "./format.js";
 import { h, update } from "./ui/dom.js";
-import { empty, failure, href } from "./ui/widgets.js";
+import { empty, failure, href, notice } from "./ui/widgets.js";
+
+/** A broker waits for another one for 3 s at most. */
+const STALE_MS = 5000;
 
 export class View {
   #events = new EventTarget();
+  /** @type {Map<HTMLElement, number>} When each poll has last succeeded. */
+  #loadedAt = new Map();
   isClosed = false;
+  freshness = h("p.muted.freshness");
 
   /**
    * @param {string} hash `#page?name=value`
@@ -42,6 +49,11 @@ export class View {
     this.#events.addEventListener("change", listener);
   }
 
+  /** @param {() => unknown} listener called when a poll has failed, or gets no response */
+  onStale(listener) {
+    this.#events.addEventListener("stale", listener);
+  }
+
   notifyChange() {
     if (this.isClosed) return;
     this.#events.dispatchEvent(new Event("change"));
@@ -67,14 +79,28 @@ export class View {
 
   /**
    * Runs `load` again and again while the tab is visible. Returns an element that shows `content`
-   * after the first success, and the latest failure above it.
+   * after the first success, and above it why it is out of date.
    * @param {number | (() => number)} pauseMs
-   * @param {() => Promise<void>} load
+   * @param {(onProgress: () => void) => Promise<void>} load
    * @param {Child[]} content
    */
   poll(pauseMs, load, ...content) {
     const status = h("div.stack", empty("Loading…"));
     const body = h("div.stack", { hidden: true }, content);
+    let timer = 0;
+    /** @param {(age: string) => Child} reason */
+    const markStale = (reason) => {
+      const since = clock(this.#loadedAt.get(body) ?? 0);
+      update(status, reason(body.hidden ? "" : `What you see is out of date: it is of ${since}.`));
+      body.classList.add("stale");
+      if (status.isConnected) this.#events.dispatchEvent(new Event("stale"));
+    };
+    const waiting = (/** @type {string} */ age) =>
+      notice("warn", `The cluster has not responded yet. ${age}`);
+    const expectResponse = () => {
+      clearTimeout(timer);
+      timer = setTimeout(() => markStale(waiting), STALE_MS);
+    };
     const run = async () => {
       while (!this.isClosed) {
         const round = new AbortController();
@@ -82,13 +108,18 @@ export class View {
           this.#events.addEventListener("refresh", resolve, { signal: round.signal }),
         );
         try {
-          if (!document.hidden || body.hidden) await load();
-          body.hidden = false;
-          update(status);
+          if (!document.hidden || body.hidden) {
+            expectResponse();
+            await load(expectResponse).finally(() => clearTimeout(timer));
+            body.hidden = false;
+            body.classList.remove("stale");
+            update(status);
+            this.#noteLoad(body);
+          }
         } catch (error) {
           const isPermanent = error instanceof ApiError && error.isPermanent;
           if (isPermanent) body.hidden = true;
-          update(status, failure(error, body.hidden ? "" : "What you see is out of date."));
+          markStale((age) => failure(error, age));
           // Every denied request is a line in the audit log.
           if (isPermanent) await refreshed;
         }
@@ -99,7 +130,18 @@ export class View {
     run();
     return h("div.stack", status, body);
   }
+
+  /** @param {HTMLElement} body */
+  #noteLoad(body) {
+    this.#loadedAt.set(body, Date.now());
+    const shown = [...this.#loadedAt].filter(([it]) => it.isConnected && !it.hidden);
+    const oldest = Math.min(...shown.map(([, ms]) => ms));
+    update(this.freshness, shown.length > 0 && `As of ${clock(oldest)}`);
+  }
 }
+
+/** @param {number} ms */
+const clock = (ms) => time(ms).slice(11, 19);
 
 /** @param {number} ms */
 export const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));

@@ -2,6 +2,7 @@
 
 mod acls;
 mod cluster;
+mod connections;
 mod delete_records;
 mod groups;
 mod load;
@@ -10,6 +11,7 @@ mod quotas;
 mod records;
 mod replicas;
 mod resend;
+mod rules;
 mod schemas;
 mod settings;
 mod topics;
@@ -70,6 +72,9 @@ routes! {
     GET "tiering", Read, cluster::tiering;
     GET "transactions", Read, cluster::transactions;
     GET "transaction", Read, cluster::transaction;
+    GET "connections", Read, connections::list;
+    DELETE "connection", Write, connections::close;
+    GET "rules", Read, rules::list;
     GET "topics", Read, topics::list;
     GET "topic", Read, topics::describe;
     POST "topic", Write, topics::create;
@@ -83,6 +88,7 @@ routes! {
     POST "record", Write, records::produce;
     POST "record/resend/check", Scan, resend::check;
     POST "record/resend", Copy, resend::resend;
+    GET "records/loss", Read, delete_records::estimate;
     DELETE "records", Write, delete_records::empty;
     GET "subjects", Read, schemas::list;
     GET "subject", Read, schemas::subject;

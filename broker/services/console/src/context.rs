@@ -5,7 +5,8 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ringlane_client::{Admin, Client, Connection, Error, TopicInfo};
+use ringlane_client::loss::{self, Change, Loss};
+use ringlane_client::{Admin, Client, Error, TopicInfo};
 use ringlane_http::Query;
 use serde::de::DeserializeOwned;
 
@@ -17,6 +18,8 @@ pub(crate) type Reply = Result<Json, ApiError>;
 
 /// A page does not wait longer for a part that it can do without.
 const PART_TIMEOUT: Duration = Duration::from_secs(2);
+
+const ESTIMATE_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) struct Context {
     pub(crate) client: Client,
@@ -43,14 +46,44 @@ impl Context {
     }
 
     pub(crate) fn body<T: DeserializeOwned>(&self) -> Result<T, ApiError> {
-        serde_json::from_slice(&self.body).map_err(ApiError::invalid)
+        serde_json::from_slice(&self.body).map_err(|error| {
+            ApiError::invalid(format!("A value is out of range, or of the wrong kind ({error})."))
+        })
     }
 
-    /// Returns fresh metadata of the topic in the query.
+    /// Returns whether the user has accepted what an earlier [`ApiError::question`] asked.
+    pub(crate) fn is_confirmed(&self) -> bool {
+        self.query.get("confirmed").is_some()
+    }
+
+    /// Fails with a question unless there are no `consequences`, or the user has accepted them.
+    pub(crate) fn confirm(&self, consequences: &[String]) -> Result<(), ApiError> {
+        match consequences.is_empty() || self.is_confirmed() {
+            true => Ok(()),
+            false => Err(ApiError::question(consequences)),
+        }
+    }
+
+    /// Returns a sentence for each topic that would lose records.
+    pub(crate) async fn losses(&self, change: Change<'_>) -> Vec<String> {
+        let changes = [change];
+        let estimate = Box::pin(loss::estimate(&self.client, &changes));
+        match self.client.reactor().timeout(ESTIMATE_TIMEOUT, estimate).await {
+            Ok(losses) => losses.iter().map(Loss::sentence).collect(),
+            Err(_) => vec!["this may delete records; the brokers have not said how many".into()],
+        }
+    }
+
+    /// Returns fresh metadata of the topic in the query. With `topic_id`, it must be that topic,
+    /// because a page's offsets mean nothing in another one.
     pub(crate) async fn topic(&self) -> Result<Rc<TopicInfo>, ApiError> {
         let name = self.text("topic")?;
         self.client.refresh(&[name]).await?;
-        Ok(self.client.topic(name).await?)
+        let topic = self.client.topic(name).await?;
+        if self.query.get("topic_id").is_some_and(|id| id != topic.id.to_string()) {
+            return Err(ApiError::invalid("The topic was deleted and created again. Start over."));
+        }
+        Ok(topic)
     }
 
     /// Returns the partition in the query, or without one all partitions of `topic`, in order.
@@ -65,19 +98,12 @@ impl Context {
         }
     }
 
-    /// Returns a connection to a live broker.
-    pub(crate) async fn any_broker(&self) -> Result<Connection, ApiError> {
-        self.client.refresh(&[]).await?;
-        let none = || ApiError::unavailable("The cluster has no live broker.");
-        Ok(self.client.connection(self.client.controller().ok_or_else(none)?).await?)
-    }
-
     /// Awaits one part of a page, so that a broker that hangs does not hide the others.
     pub(crate) async fn part<T>(
         &self,
         future: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, ApiError> {
         let timed = self.client.reactor().timeout(PART_TIMEOUT, future).await;
-        Ok(timed.map_err(|_| ApiError::unavailable("A broker did not respond in time."))??)
+        Ok(timed.map_err(|_| ApiError::late())??)
     }
 }

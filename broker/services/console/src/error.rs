@@ -26,6 +26,16 @@ impl ApiError {
     pub(crate) fn unavailable(message: impl ToString) -> Self {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, message)
     }
+
+    pub(crate) fn late() -> Self {
+        Self::unavailable("A broker did not respond in time.")
+    }
+
+    /// Nothing was changed. The page shows these lines, and repeats the request with the parameter
+    /// `confirmed` if the user accepts them.
+    pub(crate) fn question(consequences: &[String]) -> Self {
+        Self::new(StatusCode::PRECONDITION_REQUIRED, consequences.join("\n"))
+    }
 }
 
 impl From<LoginError> for ApiError {
@@ -59,8 +69,7 @@ impl From<Error> for ApiError {
     fn from(error: Error) -> Self {
         match error {
             Error::Refused(refusal) => {
-                let own = refusal.message.as_deref().filter(|message| !message.is_empty());
-                let text = own.unwrap_or(refusal.code.message());
+                let text = refusal.reason();
                 Self::new(status_of(refusal.code), format!("{text} ({})", refusal.code.name()))
             }
             Error::Invalid(message) => Self::invalid(message),

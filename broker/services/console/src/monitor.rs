@@ -20,8 +20,6 @@ macro_rules! calls {
 }
 
 calls! {
-    /// Asks any broker for a summary of its cluster image.
-    DescribeHealth, "monitor.health" -> Health;
     /// Asks a broker for its counters.
     TakeSample, "monitor.sample" -> Sample;
     /// Asks a broker for the records and bytes in the partitions that it leads, by topic.
@@ -31,16 +29,18 @@ calls! {
     ListOfflineLogs, "monitor.offline" -> Vec<(String, i32)>;
 }
 
-/// [`DescribeHealth`] with an argument, which a broker of an older release ignores.
+/// Asks any broker for a summary of its cluster image.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct DescribeTopicHealth {
+pub struct DescribeHealth {
     /// Counts only this topic, and asks for [`Health::replica_cores`].
     pub topic: Option<String>,
+    /// Asks for [`Health::examples`] of every topic that has a fault.
+    pub names_all_topics: bool,
 }
 
-impl Call for DescribeTopicHealth {
-    const NAME: &str = DescribeHealth::NAME;
+impl Call for DescribeHealth {
+    const NAME: &str = "monitor.health";
     type Response = Health;
 }
 

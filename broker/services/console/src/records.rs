@@ -74,12 +74,14 @@ impl Start {
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Search {
     from: Start,
+    /// Each partition ends before its first record of this time or later, as with `consume --to`.
+    until: Option<i64>,
     partition: Option<i32>,
     filter: String,
     is_regex: bool,
-    /// A [`Condition`]. A record must match both it and the filter.
+    /// [`Condition`]s. A record must match all of them, and the filter.
     field: String,
-    /// The default for an export, whose file does not mark aborted and open records.
+    /// The default for an export.
     is_committed: Option<bool>,
     /// Asks for more rows, and more of each.
     is_export: bool,
@@ -87,8 +89,6 @@ pub(crate) struct Search {
     cursor: Option<Cursor>,
     /// The `bounds` of the previous page, for a live tail.
     after: Option<Cursor>,
-    /// The `topic_id` of the previous page: its offsets mean nothing in another topic.
-    topic_id: Option<String>,
 }
 
 pub(crate) fn led_partitions(topic: &TopicInfo) -> Vec<i32> {
@@ -127,9 +127,6 @@ pub(crate) async fn search(
     topic: &TopicInfo,
     search: Search,
 ) -> Result<Page, ApiError> {
-    if search.topic_id.as_ref().is_some_and(|id| *id != topic.id.to_string()) {
-        return Err(ApiError::invalid("The topic was deleted and created again. Start over."));
-    }
     let (reactor, isolation) = (client.reactor(), search.isolation());
     let selection = search.selection(client).await?;
     let partitions = search.partition.map_or_else(|| led_partitions(topic), |one| vec![one]);
@@ -140,6 +137,9 @@ pub(crate) async fn search(
         page.offline_partitions = topic.partitions.len() - partitions.len();
     }
     (page.held_partitions, page.topic_id) = (held_partitions, topic.id.to_string());
+    if search.after.is_some() {
+        page.log_starts = bounds.iter().map(|(index, range)| (*index, range.start)).collect();
+    }
     page.keep_bounds_of(search.after.as_ref());
     let bytes_max = if search.after.is_some() { TAIL_BYTES_MAX } else { SEARCH_BYTES_MAX };
     let share_bytes = bytes_max / page.cursor.0.len().max(1);
@@ -157,7 +157,7 @@ pub(crate) async fn search(
         visited += 1;
     }
     page.finish(visited);
-    if isolation == Isolation::ReadUncommitted && !search.is_export {
+    if isolation == Isolation::ReadUncommitted {
         mark(client, &topic.name, &mut page.rows).await;
     }
     Ok(page)
@@ -172,8 +172,14 @@ pub(crate) async fn read(
     offset: i64,
 ) -> Result<Option<Row>, ApiError> {
     let (direction, deadline) = (Direction::Forward, client.reactor().now());
-    let selection =
-        Selection { direction, filter: None, condition: None, rows_max: 1, detail: Detail::WHOLE };
+    let selection = Selection {
+        direction,
+        since_ms: i64::MIN,
+        filter: None,
+        conditions: Vec::new(),
+        rows_max: 1,
+        detail: Detail::WHOLE,
+    };
     let scanner =
         Scanner { client, lookup, topic, isolation: Isolation::default(), selection, deadline };
     let (mut rows, _) = scanner.scan(partition, &mut (offset..offset.saturating_add(1)), 0).await?;
@@ -223,13 +229,14 @@ impl Search {
             Start::Newest => Direction::Backward,
             _ => Direction::Forward,
         };
-        let condition = Condition::new(&self.field)?;
+        let since_ms = if let Start::Time(ms) = self.from { ms } else { i64::MIN };
+        let conditions = Condition::all(&self.field)?;
         let (rows_max, detail) = if self.is_export {
             (EXPORT_PAGE_ROWS, Detail::EXPORT)
         } else {
             (PAGE_ROWS, Detail::PREVIEW)
         };
-        Ok(Selection { direction, filter, condition, rows_max, detail })
+        Ok(Selection { direction, since_ms, filter, conditions, rows_max, detail })
     }
 
     /// Returns the offsets to search.
@@ -256,6 +263,12 @@ impl Search {
             let wanted = (self.isolation(), self.from.position()?);
             let starts = offsets(client, topic, &partitions, wanted).await?;
             ranges.iter_mut().zip(starts).for_each(|((_, range), start)| range.start = start);
+        }
+        if let Some(ms) = self.until.filter(|_| self.after.is_none()) {
+            let partitions: Vec<i32> = bounds.keys().copied().collect();
+            let wanted = (self.isolation(), Position::Timestamp(ms));
+            let ends = offsets(client, topic, &partitions, wanted).await?;
+            ranges.iter_mut().zip(ends).for_each(|((_, range), end)| range.end = end);
         }
         Ok(Cursor(ranges))
     }

@@ -2,6 +2,7 @@
 
 use std::pin::Pin;
 use std::rc::Rc;
+use std::time::Duration;
 
 use ringlane_http::http::{HeaderValue, Method, StatusCode, header};
 use ringlane_http::{Query, Request, Response, response};
@@ -36,6 +37,10 @@ const HEADERS: [(&str, &str); 5] = [
 /// Each holds fetched and decompressed batches.
 const CONCURRENT_SCANS_MAX: usize = 4;
 
+/// A request that waits for a hung broker ends after this. A page repeats its GET requests.
+const GET_TIMEOUT: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(20);
+
 /// The console of one broker.
 pub struct Console {
     sessions: Sessions,
@@ -55,7 +60,8 @@ enum Login {
 
 impl Console {
     /// Unless `is_writable`, it rejects every change, whatever the caller's ACLs allow.
-    pub fn new(cluster: Cluster, guard: Guard, is_writable: bool) -> Self {
+    pub fn new(mut cluster: Cluster, guard: Guard, is_writable: bool) -> Self {
+        cluster.config.stays_with_bootstrap = true;
         let sessions = Sessions::new(cluster);
         Self { sessions, guard, is_writable, registry: None, scans: Rc::default() }
     }
@@ -119,7 +125,10 @@ impl Console {
         let (query, body) = (Query::of(request.uri()), request.body().clone());
         let client = session.client.clone();
         let schemas = self.registry.clone().map(|it| Lookup::new(it, session, request.clone()));
-        let reply = (route.handler)(Context { client, query, body, schemas }).await;
+        let timeout = if request.method() == Method::GET { GET_TIMEOUT } else { TIMEOUT };
+        let reply = (route.handler)(Context { client, query, body, schemas });
+        let reply = self.sessions.cluster().reactor.timeout(timeout, reply).await;
+        let reply = reply.unwrap_or_else(|_| Err(ApiError::late()));
         if reply.as_ref().is_err_and(|error| error.status == StatusCode::UNAUTHORIZED) {
             self.sessions.log_out(request);
         }

@@ -122,6 +122,12 @@ struct Server {
 
 const CONTEXTS: &str = "/contexts/";
 
+/// A verbose check of compatibility reports an invalid schema as an incompatible one, with this
+/// `message`.
+pub fn is_about_invalid_schema(message: &str) -> bool {
+    message.starts_with("Invalid schema")
+}
+
 /// Escapes a subject for a path or a query.
 pub fn escape(text: &str) -> String {
     utf8_percent_encode(text, NON_ALPHANUMERIC).to_string()

@@ -37,6 +37,13 @@ pub struct Incompatibility {
     pub description: String,
 }
 
+impl Incompatibility {
+    /// Returns the sentence in an entry of `messages`, unless that entry is of another kind.
+    pub fn sentence_of(message: &str) -> Option<&str> {
+        message.strip_prefix("{errorType:'")?.split_once("', description:'")?.1.strip_suffix("'}")
+    }
+}
+
 impl fmt::Display for Incompatibility {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { kind, path, description } = self;

@@ -26,7 +26,7 @@ mod scalar;
 mod schema;
 mod varint;
 
-pub use avro::LogicalTypes;
+pub use avro::{BRANCH_MARK, LogicalTypes};
 pub use comparison::{Incompatibility, Policy};
 pub use connect::split_inline;
 pub use error::SchemaError;

@@ -75,11 +75,19 @@ pub(crate) struct Output {
     pub(crate) has_defaults: bool,
     /// Whether a value that its logical type forbids is written as the underlying type.
     pub(crate) is_lenient: bool,
+    /// Whether the name of a union's branch begins with [`crate::BRANCH_MARK`].
+    pub(crate) marks_branches: bool,
 }
 
 impl Output {
     pub(crate) fn new(max_bytes: usize) -> Self {
-        Self { bytes: Vec::new(), max_bytes, has_defaults: false, is_lenient: false }
+        Self {
+            bytes: Vec::new(),
+            max_bytes,
+            has_defaults: false,
+            is_lenient: false,
+            marks_branches: false,
+        }
     }
 
     pub(crate) fn max_bytes(&self) -> usize {

@@ -223,16 +223,17 @@ impl Schema {
     }
 
     /// Like `Self::decode_within`, but applies `logical`. A value that its logical type forbids
-    /// appears as the underlying type.
+    /// appears as the underlying type. With `marks_branches`, see [`crate::BRANCH_MARK`].
     pub fn decode_logical(
         &self,
         payload: &[u8],
         max_bytes: usize,
         logical: LogicalTypes,
+        marks_branches: bool,
     ) -> Result<String> {
         let logical = matches!(self.compiled, Compiled::Avro(_)).then_some(logical);
         let mut out = limits::Output::new(max_bytes);
-        out.is_lenient = true;
+        (out.is_lenient, out.marks_branches) = (true, marks_branches);
         self.convert(payload, out, logical)
     }
 

@@ -10,8 +10,7 @@ use ringlane_client::health::FaultKind;
 use ringlane_client::metrics::ReadMetrics;
 use ringlane_client::support::{DescribeProcess, ProcessDescription};
 use ringlane_console::monitor::{
-    Broker, Core, DescribeTopicHealth, DescribeUsage, Fault, Health, ListOfflineLogs, Sample,
-    TakeSample,
+    Broker, Core, DescribeHealth, DescribeUsage, Fault, Health, ListOfflineLogs, Sample, TakeSample,
 };
 use ringlane_controller::{BrokerMode, ClusterImage, Partition, Topic};
 use ringlane_reactor::{BUCKETS_US, Durations, Instant, Queue};
@@ -35,10 +34,7 @@ fn may_describe(request: &Request, topic: &str) -> bool {
     request.is_allowed(Operation::Describe, Resource::topic(topic))
 }
 
-pub(super) async fn health(
-    request: &Request,
-    call: DescribeTopicHealth,
-) -> Result<Health, Failure> {
+pub(super) async fn health(request: &Request, call: DescribeHealth) -> Result<Health, Failure> {
     let (shard, mut health) = (&request.shard, Health::default());
     let active = |shard: &Rc<Shard>| ready(shard.controller().quorum().active);
     health.controller = shard.router.call(shard, CONTROLLER_SHARD, active).await.map(|id| id.0);
@@ -61,7 +57,9 @@ pub(super) async fn health(
             count_replicas(&mut health.brokers, partition);
             let Some(fault) = fault(&image, topic, partition) else { continue };
             *health.faults.entry(fault).or_default() += 1;
-            if lacks_example(&health, fault, &topic.name) && may_describe(request, &topic.name) {
+            if lacks_example(&health, fault, &topic.name, call.names_all_topics)
+                && may_describe(request, &topic.name)
+            {
                 health.examples.push((fault, topic.name.clone(), index));
             }
         }
@@ -79,9 +77,11 @@ fn replica_cores(topic: &Topic) -> Vec<(i32, i32, u16)> {
     replicas.collect()
 }
 
-fn lacks_example(health: &Health, fault: Fault, topic: &str) -> bool {
-    let mut examples = health.examples.iter().filter(|(known, ..)| *known == fault);
-    examples.clone().count() < EXAMPLES_PER_FAULT_MAX && examples.all(|(_, name, _)| name != topic)
+fn lacks_example(health: &Health, fault: Fault, topic: &str, is_unlimited: bool) -> bool {
+    let mut of_topic = health.examples.iter().rev().take_while(|(_, name, _)| name == topic);
+    let of_fault = health.examples.iter().filter(|(known, ..)| *known == fault);
+    of_topic.all(|(known, ..)| *known != fault)
+        && (is_unlimited || of_fault.count() < EXAMPLES_PER_FAULT_MAX)
 }
 
 fn describe(

@@ -2,6 +2,7 @@
 
 use clap::{Args, Subcommand};
 use ringlane_client::Client;
+use ringlane_client::configs::{self, CLIENT_METRICS, Resource};
 use ringlane_command::amounts::amount;
 use ringlane_command::connect::Connect;
 use ringlane_command::failure::Failure;
@@ -9,7 +10,6 @@ use ringlane_command::output::print_line;
 use ringlane_properties::Unit;
 use serde_json::json;
 
-use crate::configs::{self, CLIENT_METRICS, Resource};
 use crate::rows::Rows;
 
 const KEYS: [&str; 3] = ["metrics", "interval.ms", "match"];

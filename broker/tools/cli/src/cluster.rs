@@ -106,12 +106,7 @@ async fn status(client: Client, args: Status) -> Result<(), Failure> {
     let state = survey::survey_with_modes(&client).await?;
     let (remote, claimants) =
         (survey::remote_status(&client, &state).await, survey::claimants(&client).await);
-    let unreadable = remote.topics.iter().filter(|(_, topic)| topic.unreadable.is_some());
-    let unreadable =
-        unreadable.map(|(name, _)| format!("the tiered data of topic {name} cannot be read"));
-    let is_paused = !remote.topics.is_empty() && remote.brokers.iter().any(|it| it.lacks_ownership);
-    let paused = is_paused.then(|| "uploads are paused until `remote restore --take-over`".into());
-    let faults = Vec::from_iter(state.faults().into_iter().chain(unreadable).chain(paused));
+    let faults = [state.faults(), remote.faults()].concat();
     let (remote, clocks) = (remote.problems(), survey::clock_notices(&client, &state).await);
     let printed = if args.json {
         let mut json = state.json();

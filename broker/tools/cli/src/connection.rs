@@ -13,10 +13,11 @@ use ringlane_command::connect::Connect;
 use ringlane_command::failure::Failure;
 use ringlane_command::output::{Table, eprint_line, print, print_json};
 use ringlane_command::selection;
+use ringlane_properties::rounded::duration;
 use serde_json::json;
 
 use crate::question::{cluster_of, confirm, must_ask};
-use crate::rows::{duration, warn_of_missing};
+use crate::rows::warn_of_missing;
 
 /// The table names so many of a connection's topics. The JSON has all.
 const TOPICS_SHOWN: usize = 3;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use regex::Regex;
 use ringlane_acl::Acl;
+use ringlane_client::configs::Resource;
 use ringlane_client::metrics::{ReadMetrics, WITHHELD};
 use ringlane_client::rules::ListRules;
 use ringlane_client::support::DescribeProcess;
@@ -21,7 +22,6 @@ use ringlane_properties::{HIDDEN, is_secret, is_sensitive};
 use ringlane_reactor::{Instant, LocalFuture, Queue, join_all, join_bounded};
 use serde_json::{Value, json};
 
-use crate::configs::Resource;
 use crate::{acl, quota, transaction};
 
 const AT_ONCE: usize = 32;

@@ -36,7 +36,7 @@ use ringlane_command::output::{Table, eprint_line, print, print_json, print_line
 use serde_json::{Value, json};
 use step::Step;
 
-use crate::loss;
+use crate::question;
 
 /// Create and update topics, users, ACLs, quotas and rules to match Strimzi KafkaTopic and
 /// KafkaUser files, and TopicRule files.
@@ -168,7 +168,7 @@ async fn apply(client: Client, declared: Declared, args: Apply) -> Result<(), Fa
     warnings.iter().for_each(|warning| eprint_line(format!("warning: {warning}")));
     if !args.dry_run {
         let changes = Vec::from_iter(plan.steps.iter().filter_map(Step::change));
-        loss::ask(&client, args.yes, &changes).await?;
+        question::ask_about_loss(&client, args.yes, &changes).await?;
         let done = execute::carry_out(&client, &plan.steps).await;
         // After a failure, too: what was created is managed, and what was not deleted still is.
         let released = if done.is_ok() { &plan.released } else { &Names::default() };

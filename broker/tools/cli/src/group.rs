@@ -1,6 +1,5 @@
 //! `ringlane group`: administers classic, consumer, share and streams groups.
 
-mod causes;
 mod config;
 mod describe;
 mod offsets_file;
@@ -9,16 +8,16 @@ mod reset;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use ringlane_client::groups::{self, GroupType, Summary};
+use ringlane_client::groups::{self, GroupType, Summary, TotalLag, causes};
 use ringlane_client::{Admin, Client};
 use ringlane_command::connect::Connect;
 use ringlane_command::failure::Failure;
 use ringlane_command::output::{Table, print, print_json, print_line};
+use ringlane_properties::rounded::duration;
 use ringlane_reactor::Queue;
 use serde_json::json;
 
 use crate::delete::delete_each;
-use crate::rows::duration;
 
 /// A group's lag that is not known within this time is shown as `-`.
 const LAG_TIMEOUT: Duration = Duration::from_secs(10);
@@ -139,7 +138,7 @@ async fn list(client: Client, args: List) -> Result<(), Failure> {
     }
     let lags = lags(&client, &groups).await;
     if args.json {
-        let row = |(group, (lag, behind_ms)): (&Summary, Lag)| {
+        let row = |(group, TotalLag { lag, behind_ms, .. }): (&Summary, TotalLag)| {
             let mut row = listing_json(group);
             (row["lag"], row["behind_ms"]) = (json!(lag), json!(behind_ms));
             row
@@ -147,7 +146,7 @@ async fn list(client: Client, args: List) -> Result<(), Failure> {
         return print_json(&groups.iter().zip(lags).map(row).collect());
     }
     let mut table = Table::new(&["GROUP", "STATE", "PROTOCOL", "TYPE", "LAG", "BEHIND"]);
-    for (group, (lag, behind_ms)) in groups.into_iter().zip(lags) {
+    for (group, TotalLag { lag, behind_ms, .. }) in groups.into_iter().zip(lags) {
         let lag = lag.map_or("-".into(), |lag| lag.to_string());
         let protocol =
             if group.protocol_type.is_empty() { "-".into() } else { group.protocol_type };
@@ -157,18 +156,13 @@ async fn list(client: Client, args: List) -> Result<(), Failure> {
     print(table.text())
 }
 
-/// The records that a group has yet to commit, and the age of the oldest in milliseconds.
-type Lag = (Option<i64>, Option<i64>);
-
 /// Counts the partitions whose lag is known.
-async fn lags(client: &Client, groups: &[Summary]) -> Vec<Lag> {
+async fn lags(client: &Client, groups: &[Summary]) -> Vec<TotalLag> {
     let (own, deadline) = (client.clone(), client.reactor().now() + LAG_TIMEOUT);
     let lag = async move |id: String| {
         let sum = async {
             let group = groups::describe(&own, &id).await.ok()??;
-            let rows = groups::progress(&own, &group).await.ok()?;
-            let records = rows.iter().filter_map(|row| row.lag).reduce(i64::saturating_add);
-            Some((records, rows.iter().filter_map(|row| row.explanation.behind_ms).max()))
+            Some(TotalLag::of(&groups::progress(&own, &group).await.ok()?))
         };
         let left = deadline.saturating_since(own.reactor().now());
         own.reactor().timeout(left, sum).await.ok().flatten().unwrap_or_default()

@@ -3,6 +3,7 @@
 use std::io::{self, IsTerminal};
 
 use ringlane_client::Client;
+use ringlane_client::loss::{self, Change, Defaults, Loss};
 use ringlane_command::failure::Failure;
 use ringlane_command::output::{eprint_line, prompt};
 
@@ -31,4 +32,30 @@ pub(crate) fn confirm(cluster: &str, consequences: &[String]) -> Result<(), Fail
         "y" | "yes" => Ok(()),
         _ => Err(Failure::Failed("nothing was changed; --yes skips the confirmation".into())),
     }
+}
+
+/// Fails unless `changes` delete nothing, or the user agrees.
+pub(crate) async fn ask_about_loss(
+    client: &Client,
+    has_agreed: bool,
+    changes: &[Change<'_>],
+) -> Result<(), Failure> {
+    if !must_ask(has_agreed) {
+        return Ok(());
+    }
+    let losses = loss::estimate(client, changes).await;
+    confirm(&cluster_of(client), &Vec::from_iter(losses.iter().map(Loss::sentence)))
+}
+
+/// Like [`ask_about_loss`] at `controllers`, when no broker can be asked about the topics.
+pub(crate) fn ask_without_brokers(
+    controllers: &[String],
+    has_agreed: bool,
+    change: Defaults<'_>,
+) -> Result<(), Failure> {
+    if !change.may_delete() || !must_ask(has_agreed) {
+        return Ok(());
+    }
+    let cluster = format!("the cluster whose controller is at {}", controllers.join(","));
+    confirm(&cluster, &[Loss::by_defaults().sentence()])
 }

@@ -9,7 +9,7 @@ use ringlane_command::output::{print, print_json};
 use ringlane_command::registry::RegistryUrl;
 use ringlane_http::http::Method;
 use ringlane_registry::Level;
-use ringlane_registry::client::{Client, Error, escape};
+use ringlane_registry::client::{Client, Error, escape, is_about_invalid_schema};
 use serde_json::{Value, json};
 use source::Source;
 
@@ -261,8 +261,7 @@ async fn check(client: &Client, source: &Source, body: &Value, rows: Rows) -> Re
     }
     let reasons = result["messages"].as_array().into_iter().flatten().filter_map(Value::as_str);
     let reasons = readable(&reasons.collect::<Vec<_>>().join("\n"));
-    // A verbose check reports an invalid schema as an incompatible one.
-    if reasons.starts_with("Invalid schema") {
+    if is_about_invalid_schema(&reasons) {
         return Err(Failure::Failed(reasons));
     }
     report(rows, &result, reasons)?;

@@ -11,11 +11,10 @@ use ringlane_command::escape;
 use ringlane_command::failure::Failure;
 use ringlane_command::output::{Table, print_while_read, redraw, screen_size};
 use ringlane_properties::Unit;
+use ringlane_properties::rounded::size;
 use ringlane_reactor::{Either, Keyboard, Reactor, race, termination_requested};
 use ringlane_wire::ErrorCode;
 use serde_json::json;
-
-use crate::rows::size;
 
 const DEFAULT_ROWS: usize = 10;
 const KEY_POLL_INTERVAL: Duration = Duration::from_millis(50);

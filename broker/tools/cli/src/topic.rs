@@ -10,6 +10,8 @@ pub(crate) mod validate;
 use std::cell::Cell;
 
 use clap::{ArgGroup, Args, Subcommand};
+use ringlane_client::configs::Resource;
+use ringlane_client::loss::{self, Change};
 use ringlane_client::{
     Admin, Client, ConfigChange, ConfigEntry, ConfigResource, ConfigSource, Error, NewTopic,
     Position,
@@ -24,9 +26,8 @@ use ringlane_properties::{Unit, did_you_mean};
 use ringlane_wire::ErrorCode;
 use serde_json::json;
 
-use crate::configs::Resource;
 use crate::delete::delete_each;
-use crate::loss::{self, Change};
+use crate::question;
 
 /// Create, list, describe, alter and delete topics.
 #[derive(Args)]
@@ -328,7 +329,7 @@ async fn alter(client: Client, args: Alter) -> Result<(), Failure> {
     }
     if args.partitions.is_some() || !args.set.is_empty() || !args.unset.is_empty() {
         validate_all(&client, &names, &args, minimum).await?;
-        loss::ask(&client, args.yes, &changes).await?;
+        question::ask_about_loss(&client, args.yes, &changes).await?;
         for name in &names {
             alter_one(&client, name, args.clone()).await?;
         }
@@ -414,7 +415,7 @@ async fn delete(client: Client, args: Delete) -> Result<(), Failure> {
         return Ok(());
     }
     let changes = Vec::from_iter(names.iter().map(|name| Change::Delete(name)));
-    loss::ask(&client, args.yes, &changes).await?;
+    question::ask_about_loss(&client, args.yes, &changes).await?;
     let (has_deleted, has_tiered) = (Cell::new(false), Cell::new(false));
     let delete = async |name: &str| {
         check(name).await?;

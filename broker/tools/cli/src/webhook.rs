@@ -18,10 +18,11 @@ use ringlane_command::failure::Failure;
 use ringlane_command::output::{eprint_line, print_json, print_line};
 use ringlane_command::position::time;
 use ringlane_properties::Unit;
+use ringlane_properties::rounded::size;
 use serde_json::{Value, json};
 use survey::Survey;
 
-use crate::rows::{Rows, size};
+use crate::rows::Rows;
 use crate::user::read_password;
 
 /// Let a sender without a login, such as GitHub or Stripe, write to one topic.

@@ -4,7 +4,7 @@ use std::fmt;
 use std::io::{self, IsTerminal};
 use std::ops::RangeInclusive;
 
-use ringlane_properties::{AmountError, Unit, in_unit_of_setting, months_warning};
+use ringlane_properties::{AmountError, Unit, in_unit_of_setting, meaning};
 
 use crate::failure::Failure;
 use crate::output::eprint_line;
@@ -45,19 +45,6 @@ pub fn read(unit: Unit, text: &str) -> Result<i64, AmountError> {
     Ok(number)
 }
 
-/// Returns the number that `value` means for the setting `key` if it has a unit, and says so.
-pub(crate) fn read_setting(key: &str, value: &str) -> Result<Option<i64>, AmountError> {
-    let number = in_unit_of_setting(key, value)?;
-    // A plain retention is easily taken for days or hours.
-    let plain = value.trim().parse().ok().filter(|_| key.contains("retention"));
-    if let Some((unit, amount)) = Unit::of_setting(key).zip(number.map(i64::unsigned_abs).or(plain))
-    {
-        let usual = || format!("{key}={value} means {}", unit.describe(amount));
-        eprint_line(format!("ringlane: {}", months_warning(key, value).unwrap_or_else(usual)));
-    }
-    Ok(number)
-}
-
 /// Returns the parser of an option that counts `unit`s, and also takes an amount such as `2m`.
 pub fn amount<T: TryFrom<i64>>(
     unit: Unit,
@@ -73,11 +60,15 @@ pub fn amount<T: TryFrom<i64>>(
     }
 }
 
-/// Replaces each time and size with the plain number that brokers take.
+/// Replaces each time and size with the plain number that brokers take, and says what it means.
 pub fn convert_settings(settings: &mut [(String, String)]) -> Result<(), Failure> {
     for (key, value) in settings {
-        let number = read_setting(key, value);
-        if let Some(number) = number.map_err(|error| format!("{key}={value}: {error}"))? {
+        let number = in_unit_of_setting(key, value);
+        let number = number.map_err(|error| format!("{key}={value}: {error}"))?;
+        if let Some(meaning) = meaning(key, value) {
+            eprint_line(format!("ringlane: {meaning}"));
+        }
+        if let Some(number) = number {
             *value = number.to_string();
         }
     }

@@ -3,7 +3,9 @@
 mod last;
 
 use clap::ValueEnum;
-use ringlane_client::{Client, Error, Isolation, OffsetAt, Position, is_plausible_timestamp};
+use ringlane_client::{
+    Client, Error, Isolation, OffsetAt, Position, epoch_nanos, is_plausible_timestamp,
+};
 use ringlane_properties::Unit;
 
 use crate::failure::Failure;
@@ -76,16 +78,8 @@ fn number_from(digits: &str) -> Option<i64> {
     digits.parse().ok().filter(|&number: &i64| number >= 0 && !digits.starts_with('+'))
 }
 
-/// Returns the milliseconds since 1970 if `number` can be a time from 2001 to 2286, in seconds or
-/// in thousandths, millionths or billionths of them.
 fn as_time_ms(number: i64) -> Option<i64> {
-    match number.checked_ilog10()? {
-        9 => Some(number * 1000),
-        12 => Some(number),
-        15 => Some(number / 1000),
-        18 => Some(number / 1_000_000),
-        _ => None,
-    }
+    Some((epoch_nanos(number)? / 1_000_000) as i64)
 }
 
 /// Nothing is guessed, because records may well have timestamps in another unit.

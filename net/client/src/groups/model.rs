@@ -128,6 +128,29 @@ pub struct Progress {
     pub members: Vec<String>,
 }
 
+/// A group's lag over several partitions.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct TotalLag {
+    /// The sum of the known lags, if any is known.
+    pub lag: Option<i64>,
+    /// `lag` lacks a partition that has a commit or a member, because its end is unknown.
+    pub is_lower_bound: bool,
+    /// The age of the oldest unread record.
+    pub behind_ms: Option<i64>,
+}
+
+impl TotalLag {
+    /// Sums up `rows`.
+    pub fn of(rows: &[Progress]) -> Self {
+        let is_read = |row: &&Progress| row.committed.is_some() || !row.members.is_empty();
+        Self {
+            lag: rows.iter().filter_map(|row| row.lag).reduce(i64::saturating_add),
+            is_lower_bound: rows.iter().filter(is_read).any(|row| row.lag.is_none()),
+            behind_ms: rows.iter().filter_map(|row| row.explanation.behind_ms).max(),
+        }
+    }
+}
+
 /// What a group has committed in a partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct GroupOffset {

@@ -67,8 +67,17 @@ pub(super) fn start(brokers: &mut Brokers, work: &Work) {
 
 async fn browse(work: Work, client: Client, mut rng: Rng, hosts: Vec<IpAddr>) {
     const PROBES: [&str; 4] = ["live", "ready", "health", "metrics"];
-    const PAGES: [&str; 7] =
-        ["overview", "groups", "transactions", "moves", "load", "quorum", "quotas"];
+    const PAGES: [&str; 9] = [
+        "overview",
+        "groups",
+        "transactions",
+        "moves",
+        "load",
+        "quorum",
+        "quotas",
+        "connections",
+        "rules",
+    ];
     let mut browser = Browser::new(client.reactor(), String::new());
     // client:tulip, for the secured seeds.
     browser.headers.insert("authorization", "Basic Y2xpZW50OnR1bGlw".into());

@@ -1,12 +1,13 @@
 // The ACLs. The numbers are the codes of Kafka's protocol.
 
 import { get, post, remove } from "../api.js";
+import { changeButton } from "../ui/change.js";
 import { h } from "../ui/dom.js";
-import { changeButton, field, input, select } from "../ui/forms.js";
+import { field, input, select } from "../ui/forms.js";
 import { Table } from "../ui/table.js";
 import { badge, card, notice } from "../ui/widgets.js";
 
-/** @typedef {import("../ui/forms.js").Change} Change */
+/** @typedef {import("../ui/change.js").Change} Change */
 
 /** @type {Record<string, string>} */
 const RESOURCES = {

@@ -1,6 +1,6 @@
 // The dialog that saves the matches of a search as a file. The broker keeps no state for it.
 
-import { ApiError, get, post } from "../api.js";
+import { ApiError, get, read, recordQuery, topicQuery } from "../api.js";
 import { FORMATS, defect } from "../export.js";
 import { bytes, count, plural } from "../format.js";
 import { h, update } from "../ui/dom.js";
@@ -37,6 +37,8 @@ class Export {
   offlinePartitions = 0;
   heldPartitions = 0;
   isStopped = false;
+  /** The newest records are read first. The file has the oldest first all the same. */
+  isBackward = false;
 
   /**
    * @param {string} topic
@@ -51,23 +53,25 @@ class Export {
 
   /**
    * Follows the cursors of a search. Returns why it ended early, if it did.
-   * @type {(request: {}, onProgress: () => void) => Promise<string | undefined>}
+   * @type {(request: {from: unknown}, onProgress: () => void) => Promise<string | undefined>}
    */
   async run(request, onProgress) {
-    /** @type {string | undefined} */
-    let cursor;
-    while (cursor !== "") {
+    this.isBackward = request.from === "newest";
+    /** @type {RecordPage | undefined} */
+    let page;
+    while (page?.cursor !== "") {
       if (this.#cut()) return this.#cut();
-      const body = { ...request, cursor, is_export: true };
-      const page = await retry(() => post("search", { topic: this.topic }, body));
+      const query = topicQuery(this.topic, page);
+      const body = { ...request, cursor: page?.cursor, is_export: true };
+      page = await retry(() => read("search", query, body));
       this.searched += BigInt(page.searched);
       this.offlinePartitions = Math.max(this.offlinePartitions, page.offline_partitions);
       this.heldPartitions += page.held_partitions;
       for (const row of page.rows) {
         if (this.#cut()) return this.#cut();
-        this.#add(row.is_truncated ? await this.#whole(row) : row);
+        const place = recordQuery(this.topic, { ...row, topic_id: page.topic_id });
+        this.#add(row.is_truncated ? await retry(() => get("record", place)) : row);
       }
-      cursor = page.cursor;
       onProgress();
     }
   }
@@ -76,12 +80,6 @@ class Export {
     if (this.isStopped) return "you stopped it";
     if (this.lines.length >= this.limit) return `the limit is ${plural(this.limit, "record")}`;
     return this.size >= BYTES_MAX ? `the limit is ${bytes(BYTES_MAX)}` : undefined;
-  }
-
-  /** @param {KafkaRecord} record */
-  #whole({ partition, offset }) {
-    const query = { topic: this.topic, partition: `${partition}`, offset: `${offset}` };
-    return retry(() => get("record", query));
   }
 
   /** @param {KafkaRecord} record */
@@ -113,14 +111,15 @@ class Export {
       defects > 0 && `Incomplete, and marked with an error: ${plural(defects, "record")}.`,
     ].filter(Boolean);
     const name = `${topic}${gaps.length > 0 ? "-partial" : ""}.${format.extension}`;
-    if (lines.length > 0) saveFile([format.start, ...lines], name);
+    if (lines.length > 0)
+      saveFile([format.start, ...(this.isBackward ? lines.toReversed() : lines)], name);
     const saved = lines.length > 0 ? `Saved ${plural(lines.length, "record")} as ${name}.` : "";
     if (gaps.length === 0) return notice("good", saved || "No record matches.");
     return notice("warn", [saved, ...gaps].join(" ").trim());
   }
 }
 
-/** @type {(topic: string, request: {}) => void} */
+/** @type {(topic: string, request: {from: unknown}) => void} */
 export function showExport(topic, request) {
   /** @type {Export | undefined} */
   let running;
@@ -131,7 +130,7 @@ export function showExport(topic, request) {
   const fields = [
     h(
       "p",
-      `This saves the matches of the search from its start, up to ${bytes(BYTES_MAX)}. `,
+      `This saves the matches of the search, oldest first, up to ${bytes(BYTES_MAX)}. `,
       "For more, use ",
       h("code", "ringlane consume"),
       ".",

@@ -1,14 +1,24 @@
 // One group of any type: its lag by partition, and its members.
 
 import { get, post, remove } from "../api.js";
-import { UNKNOWN, atLeast, count, words } from "../format.js";
+import { UNKNOWN, atLeast, count, duration, time, words } from "../format.js";
+import { changeButton } from "../ui/change.js";
 import { h, update } from "../ui/dom.js";
-import { changeButton, field, input, select } from "../ui/forms.js";
+import { field, integer, select } from "../ui/forms.js";
 import { positionFields, positionOf } from "../ui/position.js";
 import { Table, numeric } from "../ui/table.js";
-import { card, figures, heading, href, stateBadge, topicLink } from "../ui/widgets.js";
+import {
+  badge,
+  card,
+  figures,
+  heading,
+  href,
+  notice,
+  stateBadge,
+  topicLink,
+} from "../ui/widgets.js";
 
-/** @typedef {import("../ui/forms.js").Change} Change */
+/** @typedef {import("../ui/change.js").Change} Change */
 
 /** @type {Column<Progress>[]} */
 const PROGRESS = [
@@ -17,7 +27,9 @@ const PROGRESS = [
   { title: "Next offset", style: "number", cell: nextRecordLink },
   numeric("End", (it) => it.end),
   numeric("Lag", (it) => it.lag),
-  { title: "Client", style: "clip", cell: (it) => it.members.join(", ") || UNKNOWN },
+  numeric("Behind", (it) => it.behind_ms, duration),
+  { title: "Last commit", cell: (it) => time(it.commit_time_ms).slice(0, 19) },
+  { title: "Client", style: "wrap", cell: (it) => it.members.join(", ") || UNKNOWN },
 ];
 
 /** @type {Column<Member>[]} */
@@ -58,16 +70,12 @@ function assignment({ assigned, active_tasks, standby_tasks }) {
   ];
 }
 
-/** @param {Progress[]} progress */
-function totalLag(progress) {
-  const started = progress.filter((it) => it.committed !== null);
-  if (started.length === 0) return UNKNOWN;
-  const known = started.reduce((total, it) => total + BigInt(it.lag ?? 0), 0n);
-  return atLeast(
-    count(known),
-    started.some((it) => it.lag === null),
-  );
-}
+/**
+ * Members often share a client id, and a host too.
+ * @param {Member} member
+ */
+const memberName = ({ id, instance_id, client_id, host }) =>
+  `${client_id} at ${host.replace(/^\//, "")} (${instance_id ?? `…${id.slice(-6)}`})`;
 
 /** @type {(id: string, topics: string[], partition?: number) => Change} */
 const reset = (id, topics, partition) => ({
@@ -75,18 +83,16 @@ const reset = (id, topics, partition) => ({
   verb: "Reset",
   isDestructive: true,
   fields: [
-    h("p", "The group will skip or repeat records."),
+    h("p", "You will see how many records the group would skip or repeat."),
     field("Topic", select("topic", topics)),
-    field(
-      "Partition",
-      input("partition", { type: "number", min: 0, placeholder: "All", value: partition }),
-    ),
+    field("Partition", integer("partition", { placeholder: "All", value: partition })),
     positionFields("Continue at", { from: "oldest" }),
   ],
-  async submit(values) {
+  async submit(values, job) {
     const { topic, partition } = values;
     if (!topic) throw new Error("The group has no offsets.");
-    await post("offsets", partition ? { id, topic, partition } : { id, topic }, positionOf(values));
+    const query = { id, topic, ...(partition && { partition }) };
+    await job.confirmed((consent) => post("offsets", { ...query, ...consent }, positionOf(values)));
     return `Reset the offsets of ${id}.`;
   },
 });
@@ -107,7 +113,8 @@ const deletion = (id) => ({
 /** @param {View} view */
 export function groupPage(view) {
   const id = view.param("id");
-  const [state, summary] = [h("span"), h("div")];
+  const [state, summary] = [h("span"), h("div.stack")];
+  view.onStale(() => update(state, badge("Unknown")));
   const columns = [...PROGRESS];
   if (view.isWritable) {
     columns.push({
@@ -121,20 +128,22 @@ export function groupPage(view) {
   /** @type {string[]} */
   let topics = [];
   const load = async () => {
-    const { group, progress } = await get("group", { id });
+    const { group, progress, total, causes } = await get("group", { id });
     topics = [...new Set(progress.map((it) => it.topic))];
     update(state, stateBadge(group.state));
     update(
       summary,
+      causes.length > 0 && notice("warn", causes.join("\n")),
       figures({
         Type: words(group.type),
-        Lag: totalLag(progress),
+        Lag: atLeast(count(total.lag), total.is_lower_bound),
+        Behind: duration(total.behind_ms),
         Members: count(group.members.length),
         Assignor: group.assignor || UNKNOWN,
         Epoch: count(group.epoch),
       }),
     );
-    const clients = new Map(group.members.map((member) => [member.id, member.client_id]));
+    const clients = new Map(group.members.map((member) => [member.id, memberName(member)]));
     offsets.show(
       progress.map((it) => ({ ...it, members: it.members.map((id) => clients.get(id) || id) })),
     );

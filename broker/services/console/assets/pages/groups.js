@@ -1,24 +1,12 @@
 // The list of groups. Members and lag are loaded only for the rows in view, unless the list is
 // sorted by them.
 
-import { get, post } from "../api.js";
-import { count, plural, words } from "../format.js";
+import { get, read } from "../api.js";
+import { count, duration, plural, words } from "../format.js";
 import { h, update } from "../ui/dom.js";
 import { Table, bounded, numeric } from "../ui/table.js";
-import { card, heading, href, stateBadge, topicLink } from "../ui/widgets.js";
+import { card, heading, href, stateBadge, topicLinks } from "../ui/widgets.js";
 import { GROUPS_AT_ONCE } from "./readers.js";
-
-const TOPICS_SHOWN = 3;
-
-/** @param {string[]} topics */
-function topicLinks(topics) {
-  const more = topics.length - TOPICS_SHOWN;
-  return h(
-    "div.row",
-    topics.slice(0, TOPICS_SHOWN).map((name) => topicLink(name)),
-    more > 0 && `and ${more} more`,
-  );
-}
 
 /** @param {View} view */
 export function groupsPage(view) {
@@ -32,6 +20,7 @@ export function groupsPage(view) {
       numeric("Lag", ({ id }) => summaries.get(id)?.lag),
       ({ id }) => summaries.get(id)?.is_lower_bound,
     ),
+    numeric("Behind", ({ id }) => summaries.get(id)?.behind_ms, duration),
   ];
   const progress = h("span.muted");
   /** @type {Column<GroupListing>[]} */
@@ -62,7 +51,8 @@ export function groupsPage(view) {
       browseTimer = setTimeout(() => view.refresh(), 300);
     },
   });
-  const load = async () => {
+  /** @param {() => void} onProgress */
+  const load = async (onProgress) => {
     const groups = await get("groups");
     table.show(groups);
     const needsAll = figures.some((column) => column === table.sortedBy);
@@ -71,7 +61,8 @@ export function groupsPage(view) {
     for (let at = 0; at < ids.length && !view.isClosed; at += GROUPS_AT_ONCE) {
       update(progress, at > 0 && `Checked ${count(at)} of ${plural(ids.length, "group")}…`);
       const some = ids.slice(at, at + GROUPS_AT_ONCE);
-      const found = await post("groups/summaries", {}, some);
+      const found = await read("groups/summaries", {}, some);
+      onProgress();
       some.forEach((id, index) => loaded.set(id, found[index]));
     }
     update(progress);

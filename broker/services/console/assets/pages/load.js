@@ -1,7 +1,7 @@
 // Who causes the load: the busiest topics, clients, partitions and cores, live.
 
 import { get } from "../api.js";
-import { UNKNOWN, byteRate, duration, rate, words } from "../format.js";
+import { UNKNOWN, byteRate, duration, rate, sum, words } from "../format.js";
 import { h, update } from "../ui/dom.js";
 import {
   IDLE,
@@ -16,6 +16,8 @@ import { Table, numeric } from "../ui/table.js";
 import { badge, brokerLink, card, heading, meter, notice, topicLink } from "../ui/widgets.js";
 
 const PAUSE_MS = 2000;
+/** Many clients send in bursts, which a single report would miss. */
+const PERIOD_MS = 30_000;
 const FINDINGS_SHOWN = 5;
 const PAGE = { pageSize: 10 };
 
@@ -81,12 +83,30 @@ function findingNotices({ findings }) {
 }
 
 /** @param {LoadReport} report */
-function totalRates({ brokers }) {
-  const total = { ...IDLE };
-  for (const name of /** @type {(keyof Rates)[]} */ (Object.keys(total))) {
-    for (const { rates } of brokers) total[name] += rates[name];
+const secondsOf = ({ brokers }) => Math.max(0, ...brokers.map((it) => it.seconds));
+
+/**
+ * Returns the mean rates of the rows of all `reports`, the most bytes first.
+ * @template {{rates: Rates}} Row
+ * @param {LoadReport[]} reports
+ * @param {(report: LoadReport) => Row[]} rowsOf
+ * @param {(row: Row) => unknown} keyOf
+ */
+function mean(reports, rowsOf, keyOf) {
+  /** @type {Map<string, Row>} */
+  const all = new Map();
+  const seconds = sum(reports.map(secondsOf)) || 1;
+  for (const report of reports) {
+    for (const row of rowsOf(report)) {
+      const key = JSON.stringify(keyOf(row));
+      const rates = all.get(key)?.rates ?? { ...IDLE };
+      for (const name of /** @type {(keyof Rates)[]} */ (Object.keys(IDLE)))
+        rates[name] += (row.rates[name] * secondsOf(report)) / seconds;
+      all.set(key, { ...row, rates });
+    }
   }
-  return total;
+  const traffic = (/** @type {Row} */ { rates }) => rates.produced_bytes + rates.fetched_bytes;
+  return [...all.values()].sort((a, b) => traffic(b) - traffic(a));
 }
 
 /**
@@ -120,19 +140,45 @@ export function loadPage(view) {
   const empty = "No partition has traffic.";
   const partitions = new Table("partitions", PARTITION_COLUMNS, { ...PAGE, empty });
   const cores = new Table("cores", CORES, PAGE);
+  /** @type {(LoadReport & {time: number})[]} */
+  let recent = [];
   const load = async () => {
-    const report = await get("load");
-    const seconds = Math.round(Math.max(0, ...report.brokers.map((it) => it.seconds)));
+    const report = { ...(await get("load")), time: Date.now() };
+    recent = [...recent.filter(({ time }) => time > report.time - PERIOD_MS), report];
+    const seconds = Math.round(secondsOf(recent[0]) + (report.time - recent[0].time) / 1000);
     update(period, `Rates over the last ${seconds ? duration(seconds * 1000) : UNKNOWN}`);
+    const [total] = mean(
+      recent,
+      (it) => it.brokers,
+      () => "all",
+    );
     update(
       summary,
       missingBrokers(report),
-      rateFigures(totalRates(report)),
+      rateFigures(total?.rates ?? IDLE),
       findingNotices(report),
     );
-    topics.show(report.topics);
-    clients.show(report.clients);
-    partitions.show(report.partitions);
+    topics.show(
+      mean(
+        recent,
+        (it) => it.topics,
+        (it) => it.topic,
+      ),
+    );
+    clients.show(
+      mean(
+        recent,
+        (it) => it.clients,
+        (it) => [it.user, it.client_id],
+      ),
+    );
+    partitions.show(
+      mean(
+        recent,
+        (it) => it.partitions,
+        (it) => [it.topic, it.partition, it.broker],
+      ),
+    );
     cores.show(report.cores);
   };
   const cards = [

@@ -3,10 +3,10 @@
 
 import { get, post } from "../api.js";
 import { count } from "../format.js";
+import { changeButton } from "../ui/change.js";
 import { h, update } from "../ui/dom.js";
-import { changeButton } from "../ui/forms.js";
 import { Table } from "../ui/table.js";
-import { card, figures, notice, partitionLink, stateBadge } from "../ui/widgets.js";
+import { brokerState, card, figures, notice, partitionLink } from "../ui/widgets.js";
 
 /** @type {Column<Balance["blocked"][number]>[]} */
 const BLOCKED = [
@@ -14,7 +14,7 @@ const BLOCKED = [
   { title: "Reason", style: "wrap", cell: (it) => it.reason },
 ];
 
-/** @type {(id: number) => import("../ui/forms.js").Change} */
+/** @type {(id: number) => import("../ui/change.js").Change} */
 const ending = (id) => ({
   title: `End the maintenance of broker ${id}`,
   verb: "End",
@@ -61,7 +61,7 @@ export function maintenancePanel(view, id) {
     update(
       summary,
       figures({
-        State: [stateBadge(broker.state), " ", !broker.live && stateBadge("fenced")],
+        State: brokerState(broker),
         Leaders: count(broker.leaders),
         Replicas: count(broker.replicas),
       }),

@@ -6,17 +6,28 @@ import { h, update } from "../ui/dom.js";
 import { Table, numeric } from "../ui/table.js";
 import { card, heading, notice, stateBadge, topicLink } from "../ui/widgets.js";
 
+/**
+ * A mirror's state is what it should do. Its errors say whether it does.
+ * @type {(state: string, hasError: boolean) => Child}
+ */
+const actualState = (state, hasError) =>
+  stateBadge(hasError && ["active", "mirroring"].includes(state) ? "failing" : state);
+
 /** @type {Column<Mirror>[]} */
 const MIRRORS = [
   { title: "Mirror", cell: (it) => h("strong", it.name) },
-  { title: "State", cell: (it) => stateBadge(it.state) },
+  {
+    title: "State",
+    cell: (it) =>
+      actualState(it.state, it.errors.length > 0 || it.topics.some((topic) => topic.error)),
+  },
   { title: "Source", style: "wrap", cell: (it) => it.source.join(", ") },
   { title: "Last contact", cell: (it) => time(it.last_contact_ms) },
   numeric("Topics", (it) => it.topics.length),
   numeric("Lag", (it) => it.lag),
 ];
 
-/** @type {Column<Mirror["topics"][number] & {mirror: string}>[]} */
+/** @type {Column<Mirror["topics"][number] & {mirror: string, isCutOff: boolean}>[]} */
 const TOPICS = [
   { title: "Topic", style: "wrap", cell: (it) => topicLink(it.name), sort: (it) => it.name },
   { title: "Mirror", cell: (it) => it.mirror, sort: (it) => it.mirror },
@@ -24,7 +35,7 @@ const TOPICS = [
     title: "State",
     style: "wrap",
     sort: (it) => it.state,
-    cell: (it) => [stateBadge(it.state), h("small", it.error)],
+    cell: (it) => [actualState(it.state, Boolean(it.error) || it.isCutOff), h("small", it.error)],
   },
   numeric("Lag", (it) => it.lag),
 ];
@@ -42,7 +53,9 @@ export function mirrorsPage(view) {
   let pauseMs = 4000;
   const load = async () => {
     const all = await get("mirrors");
-    const rows = all.flatMap(({ name, topics }) => topics.map((it) => ({ ...it, mirror: name })));
+    const rows = all.flatMap(({ name, errors, topics }) =>
+      topics.map((it) => ({ ...it, mirror: name, isCutOff: errors.length > 0 && it.lag === null })),
+    );
     update(
       errors,
       all.map((it) => it.errors.map((error) => notice("warn", `${it.name}: ${error}`))),

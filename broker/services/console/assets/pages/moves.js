@@ -1,13 +1,14 @@
 // Partition moves in progress, and how replicas are spread over the brokers.
 
-import { get, post } from "../api.js";
+import { get, post, read } from "../api.js";
 import { UNKNOWN, byteRate, bytes, count, duration, plural, sum, words } from "../format.js";
+import { changeButton } from "../ui/change.js";
 import { h, update } from "../ui/dom.js";
-import { changeButton } from "../ui/forms.js";
 import { Table, numeric } from "../ui/table.js";
 import {
   badge,
   brokerLink,
+  brokerState,
   card,
   failure,
   figures,
@@ -15,10 +16,9 @@ import {
   meter,
   notice,
   partitionLink,
-  stateBadge,
 } from "../ui/widgets.js";
 
-/** @typedef {import("../ui/forms.js").Change} Change */
+/** @typedef {import("../ui/change.js").Change} Change */
 
 /** @type {Column<Move>[]} */
 const MOVES = [
@@ -62,11 +62,7 @@ const BROKERS = [
   { title: "Broker", cell: (it) => brokerLink(it.id) },
   {
     title: "State",
-    cell: (it) => [
-      (it.live || it.state !== "active") && stateBadge(it.state),
-      " ",
-      !it.live && stateBadge("fenced"),
-    ],
+    cell: brokerState,
   },
   { title: "Replicas on each core", style: "wrap", cell: (it) => it.core_replicas.join(" · ") },
   numeric("Replicas", (it) => it.replicas),
@@ -74,25 +70,60 @@ const BROKERS = [
   numeric("Size", (it) => it.size_bytes, bytes),
 ];
 
-/** @param {Results["moves/plan"]} plan */
-const planSummary = ({ moves, core_moves, notes }) => [
-  h(
-    "p",
-    `The plan has ${plural(moves.length, "move")} between brokers, `,
-    `copying ${bytes(sum(moves.map((move) => move.size_bytes)))}, `,
-    `and ${plural(core_moves.length, "move")} between cores.`,
-  ),
-  notes.map((note) => notice("info", note)),
+/**
+ * @param {string} title
+ * @param {(load: PlannedLoad) => string} show
+ * @returns {Column<Plan["brokers"][number]>}
+ */
+const planned = (title, show) => ({
+  title,
+  style: "number",
+  cell: ({ before, after }) => [...new Set([show(before), show(after)])].join(" → "),
+});
+
+/** @type {Column<Plan["brokers"][number]>[]} */
+const PLANNED = [
+  { title: "Broker", cell: (it) => it.id },
+  planned("Replicas", (it) => count(it.replicas)),
+  planned("Leaders", (it) => count(it.leaders)),
+  planned("Size", (it) => bytes(it.size_bytes)),
 ];
+
+/** @param {Plan} plan */
+function planSummary({ brokers, moves, core_moves, blocked, notes }) {
+  const size = numeric("Size", (/** @type {Move} */ it) => it.size_bytes, bytes);
+  const loads = new Table("planned brokers", PLANNED);
+  const steps = new Table("planned moves", [...MOVES.slice(0, 3), size], { pageSize: 10 });
+  const obstacles = new Table("partitions that cannot move", BLOCKED, { pageSize: 10 });
+  loads.show(brokers);
+  steps.show(moves);
+  obstacles.show(blocked);
+  return [
+    h(
+      "p",
+      `The plan has ${plural(moves.length, "move")} between brokers, `,
+      `copying ${bytes(sum(moves.map((move) => move.size_bytes)))}, `,
+      `and ${plural(core_moves.length, "move")} between cores.`,
+    ),
+    [loads, steps, obstacles].map((table) => table.element),
+    notes.map((note) => notice("info", note)),
+  ];
+}
 
 /** @returns {Change} */
 function rebalance() {
   const plan = h("div.stack", { role: "status" }, h("p.muted", "Measuring the load for a plan…"));
-  post("moves/plan", {}, "rebalance")
-    .then(planSummary, failure)
-    .then((it) => update(plan, it));
+  const ready = read("moves/plan", {}, "rebalance");
+  ready.then(planSummary, failure).then((it) => plan.replaceChildren(h("div.stack", it)));
   const submit = () => post("moves", {}, "rebalance").then(() => "The rebalance has started.");
-  return { title: "Rebalance the cluster", verb: "Start", fields: plan, submit };
+  return {
+    title: "Rebalance the cluster",
+    verb: "Start",
+    style: "wide",
+    ready,
+    fields: plan,
+    submit,
+  };
 }
 
 /** @returns {Change} */

@@ -1,7 +1,7 @@
 // The cluster at a glance: what is wrong, the load, and each broker.
 
 import { ApiError, get } from "../api.js";
-import { UNKNOWN, byteRate, count, percent, plural, rate, sum } from "../format.js";
+import { UNKNOWN, byteRate, count, percent, rate, sum } from "../format.js";
 import { record, samplePauseMs, total } from "../history.js";
 import { LoadCharts } from "../ui/charts.js";
 import { h, update } from "../ui/dom.js";
@@ -21,18 +21,21 @@ import {
 /**
  * @typedef {import("../history.js").Load} Load
  * @typedef {{version?: string, disk?: number, problem?: string, unserved: string[]}} Reported
- * @typedef {Broker & Reported & {isController: boolean, loads: Load[]}} Row
+ * @typedef {Broker & Reported & {isController: boolean, isLive: boolean, loads: Load[]}} Row
  * @typedef {{tone: Tone, content: Child}} Problem
  */
 
 const DISK_WARNING = 0.9;
 
-/** @type {[Fault, Tone, string][]} */
-const FAULTS = [
-  ["offline", "bad", "without a leader"],
-  ["below_min_isr", "bad", "below min.insync.replicas, rejecting acks=all"],
-  ["under_replicated", "warn", "with a replica out of sync"],
-];
+/** The faults by which clients lose service. */
+const OUTAGES = ["no_controller", "no_leader", "faulty_leader", "below_minimum", "other"];
+
+/** @type {Record<string, Fault>} The examples that belong to a kind of fault. */
+const EXAMPLES = {
+  no_leader: "offline",
+  below_minimum: "below_min_isr",
+  out_of_sync: "under_replicated",
+};
 
 /** @type {Column<Row>[]} */
 const COLUMNS = [
@@ -69,6 +72,7 @@ const COLUMNS = [
 function state(row) {
   const maintenance = row.is_in_maintenance && badge("Maintenance", "warn");
   if (row.is_fenced) return [badge("Fenced", "bad"), " ", maintenance];
+  if (!row.isLive) return [badge("Unreachable", "bad"), " ", maintenance];
   if (row.unserved.length) return [badge("Disk fault", "bad"), " ", maintenance];
   if (maintenance) return maintenance;
   return row.problem ? badge("Unhealthy", "warn") : badge("Live", "good");
@@ -83,66 +87,75 @@ function coreTile(core, index) {
 /** @type {(overview: Overview, loads: Load[]) => Row[]} */
 function brokerRows({ health, reports }, loads) {
   return health.brokers.map((broker) => {
-    const { sample, error } = reports.find(({ id }) => id === broker.id) ?? {};
+    const { sample } = reports.find(({ id }) => id === broker.id) ?? {};
     return {
       ...broker,
       isController: broker.id === health.controller,
+      isLive: Boolean(sample),
       loads: loads.filter(({ id }) => id === broker.id),
       version: sample?.commit ? `${sample.version} (${sample.commit})` : sample?.version,
       disk: sample?.volume?.[1] ? sample.volume[0] / sample.volume[1] : undefined,
-      problem: error ?? sample?.problem ?? undefined,
+      problem: sample?.problem ?? undefined,
       unserved: sample?.unserved ?? [],
     };
   });
 }
 
-/** @type {(health: Health, brokers: Row[]) => Problem[]} */
-function problemsOf(health, brokers) {
+/** @type {(health: Health, kind: string) => Child} */
+function examplesOf(health, kind) {
+  const examples = health.examples.filter(([fault]) => fault === EXAMPLES[kind]);
+  const links = examples.map(([, topic, index]) => partitionLink(topic, index));
+  const isPartial = (health.faults[EXAMPLES[kind]] ?? 0) > links.length;
+  const all = h("a", { href: href("topics", { sort: "State" }) }, "All affected topics");
+  return h("div.row", links, isPartial && all);
+}
+
+/**
+ * The brokers judge the cluster, as they do for `ringlane cluster status`. This adds two warnings.
+ * @type {(overview: Overview, brokers: Row[]) => Problem[]}
+ */
+function problemsOf({ health, faults }, brokers) {
   /** @type {Problem[]} */
   const problems = [];
   /** @type {(tone: Tone, title: string, detail: Child) => void} */
   const add = (tone, title, detail) =>
     problems.push({ tone, content: [h("strong", title), " ", detail] });
-  if (health.controller === null)
-    add("bad", "No controller is active.", "Start a majority of the controllers.");
-  for (const text of brokers.flatMap(({ unserved }) => unserved))
-    add("bad", "Partitions are not served:", `${text}.`);
-  for (const [fault, tone, text] of FAULTS) {
-    const affected = health.faults[fault];
-    const examples = health.examples.filter(([kind]) => kind === fault);
-    const links = examples.map(([, topic, index]) => partitionLink(topic, index));
-    if (affected)
-      add(
-        tone,
-        `${plural(affected, "partition")} ${text}.`,
-        h("div.row", links, affected > links.length && "…"),
-      );
+  for (const { kind, text } of faults) {
+    const stale = "Start a majority of the controllers. Until then, the counts may be out of date.";
+    const detail = kind === "no_controller" ? stale : examplesOf(health, kind);
+    add(
+      OUTAGES.includes(kind) ? "bad" : "warn",
+      `${text[0].toUpperCase()}${text.slice(1)}.`,
+      detail,
+    );
   }
-  for (const { id, is_fenced, is_in_maintenance, problem, disk = 0 } of brokers) {
-    if (is_fenced)
-      add("warn", `Broker ${id} is fenced.`, "It is stopped, starting or unreachable.");
+  for (const { id, is_in_maintenance, disk = 0 } of brokers) {
     if (is_in_maintenance) {
       const link = h("a", { href: href("broker", { id: `${id}`, tab: "maintenance" }) }, "it ends");
       add("warn", `Broker ${id} is in maintenance.`, ["Rebalances pause until ", link, "."]);
     }
-    if (problem) add("warn", `Broker ${id}:`, problem);
     if (disk >= DISK_WARNING) add("warn", `Broker ${id}:`, `a disk is ${percent(disk)} full.`);
   }
   return problems;
 }
 
-/** @param {Problem[]} problems the worst first */
-function verdict([worst]) {
-  if (!worst) return badge("Healthy", "good");
-  return badge(worst.tone === "bad" ? "Unhealthy" : "Needs attention", worst.tone);
+/** @param {Problem[]} problems */
+function verdict(problems) {
+  if (problems.some(({ tone }) => tone === "bad")) return badge("Unhealthy", "bad");
+  return problems.length > 0 ? badge("Needs attention", "warn") : badge("Healthy", "good");
 }
 
-/** @type {(health: Health, loads: Load[]) => Child} */
-function totals({ brokers, topics, partitions, internal_partitions: internal }, loads) {
+/** @type {(health: Health, brokers: Row[], loads: Load[]) => Child} */
+function totals({ controller, topics, partitions, internal_partitions: internal }, brokers, loads) {
+  const stale = controller === null && h("small", " as last known");
   return figures({
-    "Live brokers": `${brokers.filter((broker) => !broker.is_fenced).length} of ${brokers.length}`,
-    Topics: count(topics),
-    Partitions: [count(partitions), internal > 0 && h("small", ` + ${count(internal)} internal`)],
+    "Live brokers": `${brokers.filter((broker) => broker.isLive).length} of ${brokers.length}`,
+    Topics: [count(topics), stale],
+    Partitions: [
+      count(partitions),
+      internal > 0 && h("small", ` + ${count(internal)} internal`),
+      stale,
+    ],
     Connections: count(total(loads, "connections")),
     Requests: rate(total(loads, "requests")),
   });
@@ -155,11 +168,11 @@ export function overviewPage(view) {
     h("span.muted"),
     h("div.stack"),
   ];
+  view.onStale(() => update(status, badge("Unknown")));
   const charts = new LoadCharts();
   const table = new Table("brokers", COLUMNS);
   const load = async () => {
     const overview = await get("overview").catch((error) => {
-      update(status, badge("Unknown"));
       // A user who may not describe the cluster starts at their topics.
       if (error instanceof ApiError && error.status === 403 && !location.hash)
         location.replace(href("topics"));
@@ -168,13 +181,13 @@ export function overviewPage(view) {
     const points = record(overview);
     const { loads } = points[points.length - 1];
     const brokers = brokerRows(overview, loads);
-    const problems = problemsOf(overview.health, brokers);
+    const problems = problemsOf(overview, brokers);
     update(status, verdict(problems));
     update(identity, "Cluster ", h("code", overview.health.cluster_id));
     update(
       summary,
       problems.map((it) => notice(it.tone, it.content)),
-      totals(overview.health, loads),
+      totals(overview.health, brokers, loads),
     );
     charts.show(overview, points);
     table.show(brokers);

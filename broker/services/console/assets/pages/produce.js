@@ -1,8 +1,8 @@
 // The dialog that produces one record, in the encodings that the topic's consumers expect.
 
-import { get, post } from "../api.js";
+import { get, post, read } from "../api.js";
 import { h, update } from "../ui/dom.js";
-import { checkbox, field, input, optionalNumber, pairs, select } from "../ui/forms.js";
+import { checkbox, field, input, integer, optionalNumber, pairs, select } from "../ui/forms.js";
 import { failure, notice } from "../ui/widgets.js";
 
 const PLAIN = { text: "Text", int32: "32-bit integer", int64: "64-bit integer" };
@@ -99,11 +99,11 @@ class EncodingField {
   }
 }
 
-/** @type {(topic: string) => import("../ui/forms.js").Change} */
+/** @type {(topic: string) => import("../ui/change.js").Change} */
 export function production(topic) {
   const [keys, values] = [new EncodingField("key"), new EncodingField("value")];
   // A user who may write need not be allowed to read.
-  const newest = post("search", { topic }, { from: "newest" }).then(
+  const newest = read("search", { topic }, { from: "newest" }).then(
     (page) => page.rows,
     () => [],
   );
@@ -112,6 +112,7 @@ export function production(topic) {
     title: `Produce to ${topic}`,
     verb: "Produce",
     style: "wide",
+    ready: loaded,
     fields: h(
       "div.pairs",
       field("Key", input("key", { placeholder: "None" })),
@@ -124,12 +125,11 @@ export function production(topic) {
       ),
       h(
         "div.stack",
-        field("Partition", input("partition", { type: "number", min: 0, placeholder: "By key" })),
+        field("Partition", integer("partition", { placeholder: "By key" })),
         partitionerField(),
       ),
     ),
-    async submit({ key, value, tombstone, headers, partition, partitioner }) {
-      await loaded;
+    async submit({ key, value, tombstone, headers, partition, partitioner }, job) {
       const record = {
         key: key || null,
         key_encoding: keys.encoding(),
@@ -139,9 +139,10 @@ export function production(topic) {
         partition: optionalNumber(partition),
         partitioner: partitioner || null,
       };
-      const written = await post("record", { topic }, record);
-      const doubt = written.doubt ? ` ${written.doubt}` : "";
-      return `Written to partition ${written.partition} at offset ${written.offset}.${doubt}`;
+      const written = await job.confirmed((consent) =>
+        post("record", { topic, ...consent }, record),
+      );
+      return `Written to partition ${written.partition} at offset ${written.offset}.`;
     },
   };
 }

@@ -2,12 +2,13 @@
 
 import { get, post, remove } from "../api.js";
 import { UNKNOWN, byteRate } from "../format.js";
+import { changeButton } from "../ui/change.js";
 import { h } from "../ui/dom.js";
-import { changeButton, field, input, select } from "../ui/forms.js";
+import { field, input, select } from "../ui/forms.js";
 import { Table } from "../ui/table.js";
 import { badge, card, heading } from "../ui/widgets.js";
 
-/** @typedef {import("../ui/forms.js").Change} Change */
+/** @typedef {import("../ui/change.js").Change} Change */
 
 const ENTITIES = Object.entries({ user: "User", "client-id": "Client id", ip: "Address" });
 const SCOPES = { none: "Not used", name: "This one", default: "Each, by default" };

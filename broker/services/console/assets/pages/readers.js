@@ -1,7 +1,7 @@
 // The groups that read a topic. Kafka has no such query, so this looks at every group.
 
-import { get, post } from "../api.js";
-import { count, plural, words } from "../format.js";
+import { get, read } from "../api.js";
+import { count, duration, plural, words } from "../format.js";
 import { h, update } from "../ui/dom.js";
 import { Table, bounded, numeric } from "../ui/table.js";
 import { card, href, notice, stateBadge } from "../ui/widgets.js";
@@ -29,6 +29,7 @@ const COLUMNS = [
     numeric("Lag on this topic", (it) => it.lag),
     (it) => it.is_lower_bound,
   ),
+  numeric("Behind", (it) => it.behind_ms, duration),
 ];
 
 /** @type {(view: View, topic: string) => Child} */
@@ -51,7 +52,8 @@ export function readersPanel(view, topic) {
     update(note, failed > 0 && notice("warn", `Left out: ${plural(failed, "unreadable group")}.`));
     table.show(readers);
   };
-  const load = async () => {
+  /** @param {() => void} onProgress */
+  const load = async (onProgress) => {
     const groups = await get("groups");
     const ids = new Set(groups.map(({ id }) => id));
     checked = new Map([...checked].filter(([id]) => ids.has(id)));
@@ -62,7 +64,8 @@ export function readersPanel(view, topic) {
     });
     for (let at = 0; at < due.length && !view.isClosed; at += GROUPS_AT_ONCE) {
       const some = due.slice(at, at + GROUPS_AT_ONCE);
-      const summaries = await post("groups/summaries", { topic }, some);
+      const summaries = await read("groups/summaries", { topic }, some);
+      onProgress();
       some.forEach((id, index) => checked.set(id, { time: Date.now(), summary: summaries[index] }));
       const text = `Checked ${count(checked.size)} of ${plural(ids.size, "group")}…`;
       update(progress, checked.size < ids.size && h("p.muted", text));

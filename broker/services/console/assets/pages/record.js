@@ -1,9 +1,10 @@
 // The dialog that shows one record in full.
 
-import { get } from "../api.js";
+import { get, recordQuery } from "../api.js";
 import { time } from "../format.js";
+import { changeButton } from "../ui/change.js";
 import { h, update } from "../ui/dom.js";
-import { changeButton, showDetails } from "../ui/forms.js";
+import { showDetails } from "../ui/forms.js";
 import { payloadSection, preview } from "../ui/payload.js";
 import { badge, failure, figures, href, notice } from "../ui/widgets.js";
 import { resending } from "./resend.js";
@@ -84,11 +85,7 @@ export async function showRecord(view, topic, record) {
   ]);
   if (!record.is_truncated) return;
   try {
-    const whole = await get("record", {
-      topic,
-      partition: `${record.partition}`,
-      offset: `${record.offset}`,
-    });
+    const whole = await get("record", recordQuery(topic, record));
     const remedy = "This record is too large for the console. Read it with ringlane consume.";
     update(content, whole.is_truncated && notice("info", remedy), details(topic, whole));
   } catch (error) {

@@ -1,11 +1,12 @@
 // The record browser: seek, filter, load more, follow live, export, and choose records to send again.
 
-import { ApiError, post } from "../api.js";
+import { ApiError, read, topicQuery } from "../api.js";
 import { count, plural, time } from "../format.js";
+import { changeButton } from "../ui/change.js";
 import { h, update } from "../ui/dom.js";
-import { changeButton, checkbox, field, input, optionalNumber, valuesOf } from "../ui/forms.js";
+import { checkbox, field, input, optionalNumber, valuesOf } from "../ui/forms.js";
 import { preview } from "../ui/payload.js";
-import { positionFields, positionOf } from "../ui/position.js";
+import { positionFields, positionOf, timeInput } from "../ui/position.js";
 import { Table } from "../ui/table.js";
 import { button, card, empty, failure, notice } from "../ui/widgets.js";
 import { sleep } from "../view.js";
@@ -37,6 +38,7 @@ const columns = (view, topic) => [
 /** @param {Record<string, string>} initial */
 const searchFields = (initial) => [
   positionFields("Start at", initial),
+  field("Stop before", timeInput("until", initial.until ? time(Date.parse(initial.until)) : "")),
   field(
     "Partition",
     input("partition", {
@@ -57,7 +59,7 @@ const searchFields = (initial) => [
   checkbox("Regex", "regex", Boolean(initial.regex)),
   field(
     "Field",
-    input("field", { type: "search", placeholder: "customer.id = 7", value: initial.field }),
+    input("field", { type: "search", placeholder: "id = 7 and total > 9", value: initial.field }),
   ),
   checkbox("Committed only", "committed", Boolean(initial.committed)),
 ];
@@ -115,7 +117,7 @@ class Choice {
         "aria-label": `Select partition ${record.partition}, offset ${record.offset}`,
         onchange: ({ target }) => {
           if (!(target instanceof HTMLInputElement)) return;
-          // A redraw compares attributes.
+          // A redraw replaces a control whose attributes differ, and that loses the focus.
           target.defaultChecked = target.checked;
           this.#set(record, target.checked);
         },
@@ -146,6 +148,8 @@ class Search {
   searched = 0n;
   skipped = 0n;
   hasTailed = false;
+  /** Says that the record which was asked for is not there. */
+  gap = "";
 
   /**
    * @param {string} topic
@@ -155,6 +159,7 @@ class Search {
     this.topic = topic;
     this.request = {
       from: positionOf(values),
+      until: values.until ? Date.parse(values.until) : null,
       partition: optionalNumber(values.partition),
       filter: values.filter,
       field: values.field,
@@ -166,19 +171,34 @@ class Search {
   /** @param {boolean} isTail */
   fetch(isTail) {
     const position = isTail ? { after: this.last?.bounds } : { cursor: this.last?.cursor };
-    const request = { ...this.request, ...position, topic_id: this.last?.topic_id };
-    return post("search", { topic: this.topic }, request);
+    return read("search", topicQuery(this.topic, this.last), { ...this.request, ...position });
   }
 
   /** @type {(page: RecordPage, isTail: boolean) => void} */
   add(page, isTail) {
     if (isTail && this.last) this.skipped += BigInt(page.remaining);
+    const rows = page.rows.map((row) => ({ ...row, topic_id: page.topic_id }));
+    const starts = new Map(page.log_starts);
+    const kept = this.rows.filter(
+      (it) => BigInt(it.offset) >= BigInt(starts.get(it.partition) ?? 0),
+    );
     this.rows = isTail
-      ? [...page.rows, ...this.rows].slice(0, TAIL_ROWS_MAX)
-      : [...this.rows, ...page.rows].slice(-ROWS_MAX);
+      ? [...rows, ...kept].slice(0, TAIL_ROWS_MAX)
+      : [...kept, ...rows].slice(-ROWS_MAX);
+    if (!this.last) this.gap = this.#gap(rows[0]);
     this.searched += BigInt(page.searched);
     this.hasTailed = isTail;
     this.last = page;
+  }
+
+  /** @param {KafkaRecord | undefined} first */
+  #gap(first) {
+    const { from, partition, filter, field } = this.request;
+    const wanted = typeof from === "object" && from.offset;
+    if (!wanted || partition === null || filter || field) return "";
+    if (first && BigInt(first.offset) === BigInt(wanted)) return "";
+    const next = first ? " The list begins with the next one." : "";
+    return `Partition ${partition} has no record at offset ${wanted}.${next}`;
   }
 
   hasMore() {
@@ -229,7 +249,8 @@ export class RecordBrowser {
     );
     this.form.addEventListener("submit", (event) => {
       event.preventDefault();
-      this.#start(Boolean(this.#run?.isTail) && valuesOf(this.form).from === "newest");
+      const { from, until } = valuesOf(this.form);
+      this.#start(Boolean(this.#run?.isTail) && from === "newest" && !until);
     });
     this.form.addEventListener("change", ({ target }) => {
       if (target instanceof Element && target.matches("select, [type=checkbox]"))
@@ -255,14 +276,16 @@ export class RecordBrowser {
   /** @param {boolean} isTail */
   #start(isTail) {
     if (isTail) {
-      this.form.from.value = "newest";
+      [this.form.from.value, this.form.until.value] = ["newest", ""];
       this.form.from.dispatchEvent(new Event("change"));
     }
     if (!this.form.reportValidity()) return;
     const values = valuesOf(this.form);
     // In UTC, a link means the same moment to everyone.
-    const time = values.time ? new Date(values.time).toISOString() : "";
-    this.view.remember({ offset: "", regex: "", committed: "", ...values, time });
+    const [time, until] = [values.time, values.until].map((it) =>
+      it ? new Date(it).toISOString() : "",
+    );
+    this.view.remember({ offset: "", regex: "", committed: "", ...values, time, until });
     this.search = new Search(this.topic, values);
     this.choice?.clear();
     if (isTail) this.#tail();
@@ -307,12 +330,13 @@ export class RecordBrowser {
       const page = await this.search.fetch(run.isTail);
       if (this.#run !== run) return;
       const offline = page.offline_partitions;
+      this.search.add(page, run.isTail);
       update(
         this.#problem,
+        this.search.gap && notice("info", this.search.gap),
         offline > 0 &&
           notice("warn", `Left out: ${plural(offline, "partition")} without a leader.`),
       );
-      this.search.add(page, run.isTail);
       this.#render();
       return page;
     } catch (error) {

@@ -1,12 +1,12 @@
 // The dialogs that register a schema, and that set a subject's compatibility.
 
-import { post } from "../api.js";
+import { post, read } from "../api.js";
 import { h, update } from "../ui/dom.js";
 import { field, input, pairs, select, valuesOf } from "../ui/forms.js";
 import { indentJson } from "../ui/payload.js";
 import { button, failure, notice } from "../ui/widgets.js";
 
-/** @typedef {import("../ui/forms.js").Change} Change */
+/** @typedef {import("../ui/change.js").Change} Change */
 
 const TYPES = ["AVRO", "PROTOBUF", "JSON"];
 const LEVELS = ["BACKWARD", "FORWARD", "FULL"].flatMap((level) => [level, `${level}_TRANSITIVE`]);
@@ -39,14 +39,16 @@ export function registration(latest) {
   /** @param {Record<string, string>} values */
   const check = async (values) => {
     update(verdict);
-    const result = await post("schema/check", subjectOf(values), candidateOf(values));
+    const result = await read("schema/check", subjectOf(values), candidateOf(values));
+    const known = result.version && `This schema is already version ${result.version}.`;
+    const reasons = result.reasons.map((reason) => h("li", reason));
     update(
       verdict,
       result.is_compatible
-        ? notice("good", "This schema is compatible.")
-        : [notice("bad", "This schema is not compatible."), h("pre", result.messages?.join("\n"))],
+        ? notice(known ? "info" : "good", known || "This schema is compatible.")
+        : notice("bad", "This schema is not compatible.", h("ul.doubts", { tabindex: 0 }, reasons)),
     );
-    return result.is_compatible;
+    return result.is_compatible && !known;
   };
   const checkButton = button("Check compatibility", async () => {
     if (!text.form?.reportValidity()) return;
@@ -69,8 +71,9 @@ export function registration(latest) {
     fields,
     async submit(values) {
       if (!(await check(values))) throw new Error("Nothing was registered.");
-      const { id } = await post("schema", subjectOf(values), candidateOf(values));
-      return `${subjectOf(values).subject} has the schema ${id}.`;
+      const { id, version } = await post("schema", subjectOf(values), candidateOf(values));
+      const what = version ? `version ${version}` : "a version";
+      return `Registered ${what} of ${subjectOf(values).subject}, with the schema id ${id}.`;
     },
   };
 }

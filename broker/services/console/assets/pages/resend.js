@@ -1,11 +1,10 @@
 // The dialog that sends records again. The broker copies the stored bytes, because a page has only
 // a decoded or shortened form.
 
-import { ApiError, post } from "../api.js";
-import { plural } from "../format.js";
-import { h, update } from "../ui/dom.js";
-import { checkbox, field, input, optionalNumber } from "../ui/forms.js";
-import { notice } from "../ui/widgets.js";
+import { ApiError, post, read, recordQuery } from "../api.js";
+import { count, plural } from "../format.js";
+import { h } from "../ui/dom.js";
+import { field, input, integer, optionalNumber } from "../ui/forms.js";
 import { partitionerField } from "./produce.js";
 
 const GONE = 410;
@@ -15,17 +14,10 @@ const GONE = 410;
 /** @param {KafkaRecord} record */
 const nameOf = ({ partition, offset }) => `Partition ${partition}, offset ${offset}`;
 
-/** @type {(topic: string, record: KafkaRecord) => Record<string, string>} */
-const queryOf = (topic, { partition, offset }) => ({
-  topic,
-  partition: `${partition}`,
-  offset: `${offset}`,
-});
-
 /** @type {(topic: string, record: KafkaRecord, target: {}) => Promise<Step>} */
 async function check(topic, record, target) {
   try {
-    const { doubts } = await post("record/resend/check", queryOf(topic, record), target);
+    const { doubts } = await read("record/resend/check", recordQuery(topic, record), target);
     return { record, isGone: false, doubts };
   } catch (error) {
     if (!(error instanceof ApiError) || error.status !== GONE) throw error;
@@ -35,13 +27,8 @@ async function check(topic, record, target) {
 
 /** Sends records in their order, after the user has seen every doubt. None is sent twice. */
 class Resending {
-  question = h("div.stack");
   /** @type {RecordPlace[]} */
   written = [];
-  /** @type {Step[]} */
-  #steps = [];
-  /** The target that the steps were checked for. */
-  #checked = "";
 
   /**
    * @param {string} topic
@@ -54,49 +41,45 @@ class Resending {
     );
   }
 
-  /** @type {(target: {}, isConfirmed: boolean) => Promise<void>} */
-  async send(target, isConfirmed) {
-    if (!isConfirmed || this.#checked !== JSON.stringify(target)) await this.#check(target);
-    for (const { record, isGone, doubts } of this.#steps) {
-      if (isGone || !this.left.includes(record)) continue;
-      const body = { ...target, is_confirmed: doubts.length > 0 };
+  /** @type {(target: {}, job: import("../ui/change.js").Job) => Promise<void>} */
+  async send(target, job) {
+    const steps = await this.#check(target, job);
+    const total = this.written.length + steps.length;
+    const progress = () => `${count(this.written.length)} of ${plural(total, "record")} written.`;
+    for (const { record, doubts } of steps) {
+      if (job.isStopped) throw new Error(`Stopped: ${progress()}`);
+      job.progress(progress());
+      const query = { ...recordQuery(this.topic, record), ...(doubts[0] && { confirmed: "" }) };
       try {
-        this.written.push(await post("record/resend", queryOf(this.topic, record), body));
+        this.written.push(await post("record/resend", query, target));
       } catch (error) {
-        this.#checked = "";
-        if (error instanceof Error && this.written.length > 0)
-          error.message = `${nameOf(record)}: ${error.message} ${this.#progress()}`;
+        if (error instanceof Error && total > 1)
+          error.message = `${nameOf(record)}: ${error.message} ${progress()} Send goes on with this one.`;
         throw error;
       }
       this.left = this.left.filter((it) => it !== record);
     }
   }
 
-  #progress() {
-    return `${plural(this.written.length, "record")} written so far. Send goes on with the others.`;
-  }
-
   /**
-   * Fails if the user has to be asked.
-   * @param {{}} target
+   * Returns what to send, after the user has accepted every doubt.
+   * @type {(target: {}, job: import("../ui/change.js").Job) => Promise<Step[]>}
    */
-  async #check(target) {
-    [this.#steps, this.#checked] = [[], ""];
-    update(this.question);
-    for (const record of this.left) this.#steps.push(await check(this.topic, record, target));
-    const lines = this.#steps.flatMap(({ record, isGone, doubts }) =>
+  async #check(target, job) {
+    const steps = [];
+    for (const record of this.left) {
+      if (job.isStopped)
+        throw new Error(`Stopped: ${plural(this.written.length, "record")} written.`);
+      job.progress(`${count(steps.length)} of ${plural(this.left.length, "record")} checked.`);
+      steps.push(await check(this.topic, record, target));
+    }
+    const lines = steps.flatMap(({ record, isGone, doubts }) =>
       doubts.map((doubt) => `${nameOf(record)}: ${doubt}${isGone ? " It is not sent." : ""}`),
     );
-    if (lines.length === 0) return;
-    const list = h(
-      "ul.doubts",
-      lines.map((line) => h("li", line)),
-    );
-    const hasAny = this.#steps.some(({ isGone }) => !isGone);
-    update(this.question, notice("warn", list), hasAny && checkbox("Send anyway", "confirmed"));
-    this.#checked = JSON.stringify(target);
-    const next = hasAny ? " To go on, choose “Send anyway”." : "";
-    throw new Error(`${this.written.length > 0 ? this.#progress() : "Nothing was sent."}${next}`);
+    const remaining = steps.filter(({ isGone }) => !isGone);
+    if (remaining.length === 0) throw new Error(lines.join("\n"));
+    if (lines.length > 0) await job.ask(lines);
+    return remaining;
   }
 
   summary() {
@@ -110,9 +93,9 @@ class Resending {
   }
 }
 
-/** @type {(topic: string, records: KafkaRecord[], onSent?: () => void) => import("../ui/forms.js").Change} */
+/** @type {(topic: string, records: KafkaRecord[], onSent?: () => void) => import("../ui/change.js").Change} */
 export function resending(topic, records, onSent) {
-  const job = new Resending(topic, records);
+  const copies = new Resending(topic, records);
   const homes = new Set(records.map((record) => record.original?.topic ?? topic));
   const value = homes.size === 1 ? [...homes][0] : "";
   return {
@@ -127,24 +110,21 @@ export function resending(topic, records, onSent) {
       field("To the topic", input("to", { value, placeholder: "Where each came from" })),
       field(
         "Partition",
-        input("partition", {
-          type: "number",
-          min: 0,
+        integer("partition", {
           placeholder: "The same, or in another topic by key",
         }),
       ),
       partitionerField(),
-      job.question,
     ],
-    async submit({ to, partition, partitioner, confirmed }) {
+    async submit({ to, partition, partitioner }, job) {
       const target = {
         topic: to.trim() || null,
         partition: optionalNumber(partition),
         partitioner: partitioner || null,
       };
-      await job.send(target, Boolean(confirmed));
+      await copies.send(target, job);
       onSent?.();
-      return job.summary();
+      return copies.summary();
     },
   };
 }

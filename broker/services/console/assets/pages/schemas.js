@@ -2,8 +2,8 @@
 
 import { get } from "../api.js";
 import { count, time } from "../format.js";
+import { changeButton } from "../ui/change.js";
 import { h, update } from "../ui/dom.js";
-import { changeButton } from "../ui/forms.js";
 import { Table, numeric } from "../ui/table.js";
 import { badge, card, heading, notice, subjectLink } from "../ui/widgets.js";
 import { registration } from "./registration.js";

@@ -1,13 +1,14 @@
 // SCRAM users, beside the tab of the ACLs.
 
 import { get, post, remove } from "../api.js";
+import { changeButton } from "../ui/change.js";
 import { h } from "../ui/dom.js";
-import { changeButton, field, input, select } from "../ui/forms.js";
+import { field, input, select } from "../ui/forms.js";
 import { Table, numeric } from "../ui/table.js";
 import { card, heading, href, tabs } from "../ui/widgets.js";
 import { aclsPanel } from "./acls.js";
 
-/** @typedef {import("../ui/forms.js").Change} Change */
+/** @typedef {import("../ui/change.js").Change} Change */
 
 /** @returns {Change} */
 const upsert = () => ({
@@ -50,8 +51,9 @@ function usersPanel(view) {
       title: "User",
       style: "wrap",
       sort: (it) => it.user,
+      // The filter looks at an ACL's sentence, in which this word ends the principal.
       cell: ({ user }) =>
-        h("a", { href: href("security", { tab: "acls", q: `User:${user}` }) }, user),
+        h("a", { href: href("security", { tab: "acls", q: `User:${user} from` }) }, user),
     },
     { title: "Mechanism", cell: (it) => it.mechanism },
     numeric("Iterations", (it) => it.iterations),

@@ -2,8 +2,9 @@
 
 import { get, post } from "../api.js";
 import { bytes, duration, words } from "../format.js";
+import { changeButton } from "../ui/change.js";
 import { h } from "../ui/dom.js";
-import { changeButton, checkbox, field, input } from "../ui/forms.js";
+import { checkbox, field, input } from "../ui/forms.js";
 import { Table } from "../ui/table.js";
 import { badge, card } from "../ui/widgets.js";
 
@@ -12,11 +13,11 @@ function valueCell({ name, value, is_sensitive }) {
   if (is_sensitive) return badge("hidden");
   const number = Number(value);
   const format = (name.endsWith(".ms") && duration) || (name.endsWith(".bytes") && bytes);
-  const isLong = number >= 1000 && Number.isSafeInteger(number);
-  return [h("code", value), format && isLong && h("small", format(number))];
+  const isAmount = number > 0 && Number.isSafeInteger(number);
+  return [h("code", value), format && isAmount && h("small", format(number))];
 }
 
-/** @type {(setting: Setting, kind: string, owner: string) => import("../ui/forms.js").Change} */
+/** @type {(setting: Setting, kind: string, owner: string) => import("../ui/change.js").Change} */
 const edit = ({ name, value, source, documentation }, kind, owner) => ({
   title: name,
   verb: "Save",
@@ -25,9 +26,12 @@ const edit = ({ name, value, source, documentation }, kind, owner) => ({
     field(`Value for ${kind} ${owner}`, input("value", { value: value ?? "" })),
     source === kind && checkbox("Use the default again", "reset"),
   ],
-  async submit({ value, reset }) {
-    await post("settings", { [kind]: owner }, { name, value: reset ? null : value });
-    return `Changed ${name}.`;
+  async submit({ value, reset }, job) {
+    const change = { name, value: reset ? null : value };
+    const [meaning] = await job.confirmed((consent) =>
+      post("settings", { [kind]: owner, ...consent }, change),
+    );
+    return meaning ? `Changed: ${meaning}.` : `Changed ${name}.`;
   },
 });
 

@@ -3,8 +3,9 @@
 import { get } from "../api.js";
 import { diffLines } from "../diff.js";
 import { UNKNOWN, count, plural, time } from "../format.js";
+import { changeButton } from "../ui/change.js";
 import { h, update } from "../ui/dom.js";
-import { changeButton, field, select } from "../ui/forms.js";
+import { field, select } from "../ui/forms.js";
 import { indentJson, layOutText } from "../ui/payload.js";
 import { badge, card, empty, figures, heading, notice, subjectLink } from "../ui/widgets.js";
 import { compatibilityChange, registration } from "./registration.js";
@@ -68,8 +69,8 @@ const definition = ({ text, references, metadata, rule_set }) => [
 /** @type {(view: View, name: string, label: string, choices: number[], chosen?: number) => Child} */
 function versionChoice(view, name, label, choices, chosen) {
   const control = select(name, choices.map(String), `${chosen}`);
-  control.addEventListener("change", () => {
-    view.remember({ base: "", [name]: control.value });
+  control.addEventListener("change", ({ target }) => {
+    if (target instanceof HTMLSelectElement) view.remember({ base: "", [name]: target.value });
     view.refresh();
   });
   return field(label, control);

@@ -36,7 +36,12 @@ export function tieringPage(view) {
   const load = async () => {
     const status = await get("tiering");
     const url = status.brokers.find((broker) => broker.url)?.url;
-    const rows = Object.entries(status.topics).map(([name, topic]) => ({ ...topic, name }));
+    const storeError = status.brokers.find((broker) => broker.error)?.error ?? null;
+    const rows = Object.entries(status.topics).map(([name, topic]) => ({
+      ...topic,
+      name,
+      error: topic.unreadable ?? topic.error ?? storeError,
+    }));
     update(store, url);
     update(
       notes,

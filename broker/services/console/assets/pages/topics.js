@@ -2,11 +2,13 @@
 
 import { get, post } from "../api.js";
 import { byteRate, bytes, count } from "../format.js";
+import { changeButton } from "../ui/change.js";
 import { h, update } from "../ui/dom.js";
-import { changeButton, field, input, optionalNumber, pairs } from "../ui/forms.js";
+import { field, input, integer, optionalNumber, pairs } from "../ui/forms.js";
 import { missingBrokers, ratesByTopic } from "../ui/rates.js";
 import { Table, bounded, numeric } from "../ui/table.js";
 import { badge, card, heading, topicLink } from "../ui/widgets.js";
+import { rulesCard } from "./rules.js";
 
 /** @param {Topic} topic */
 const isLowerBound = (topic) => topic.is_lower_bound;
@@ -19,7 +21,12 @@ const COLUMNS = [
     cell: (topic) => topicLink(topic.name),
     sort: (topic) => topic.name,
   },
-  { title: "State", cell: state, sort: (topic) => -topic.offline * 1e6 - topic.under_replicated },
+  {
+    title: "State",
+    cell: state,
+    sort: (topic) =>
+      -topic.offline * 1e12 - (topic.is_below_minimum ? 1e6 : 0) - topic.under_replicated,
+  },
   numeric("Partitions", (topic) => topic.partitions),
   numeric("Replication", (topic) => topic.replication),
   bounded(
@@ -35,39 +42,37 @@ const COLUMNS = [
 ];
 
 /** @param {Topic} topic */
-function state({ offline, under_replicated }) {
+function state({ offline, is_below_minimum, under_replicated }) {
   if (offline) return badge(`${offline} offline`, "bad");
+  if (is_below_minimum) return badge("Rejects acks=all", "bad");
   return under_replicated
     ? badge(`${under_replicated} under-replicated`, "warn")
     : badge("In sync", "good");
 }
 
-/** @returns {import("../ui/forms.js").Change} */
+/** @returns {import("../ui/change.js").Change} */
 function creation() {
-  const number = { type: "number", min: 1, placeholder: "The broker's default" };
+  const number = { min: 1, placeholder: "The broker's default" };
   return {
     title: "Create a topic",
     verb: "Create",
     fields: [
       field("Name", input("topic", { required: true })),
-      field("Partitions", input("partitions", number)),
-      field("Replication factor", input("replication", number)),
+      field("Partitions", integer("partitions", number)),
+      field("Replication factor", integer("replication", { ...number, max: 2 ** 15 - 1 })),
       field(
         "Settings, one on each line",
         h("textarea", { name: "settings", placeholder: "cleanup.policy=compact" }),
       ),
     ],
-    async submit({ topic, partitions, replication, settings }) {
-      await post(
-        "topic",
-        { topic },
-        {
-          partitions: optionalNumber(partitions),
-          replication: optionalNumber(replication),
-          settings: pairs(settings),
-        },
-      );
-      return `Created ${topic}.`;
+    async submit({ topic, partitions, replication, settings }, job) {
+      const body = {
+        partitions: optionalNumber(partitions),
+        replication: optionalNumber(replication),
+        settings: pairs(settings),
+      };
+      const meanings = await job.confirmed((consent) => post("topic", { topic, ...consent }, body));
+      return [`Created ${topic}`, ...meanings].join("; ") + ".";
     },
   };
 }
@@ -113,5 +118,6 @@ export function topicsPage(view) {
   return [
     heading("Topics", total, changeButton(view, "Create topic", creation, "primary")),
     view.poll(pauseMs, load, notes, card("", table.element)),
+    rulesCard(view),
   ];
 }

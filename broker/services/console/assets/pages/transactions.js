@@ -1,4 +1,4 @@
-// Transactional ids. Open transactions come first.
+// Transactional ids. Open transactions come first, the oldest at the top.
 
 import { get } from "../api.js";
 import { duration, time } from "../format.js";
@@ -14,6 +14,7 @@ import {
   figures,
   heading,
   partitionLink,
+  someOf,
   stateBadge,
 } from "../ui/widgets.js";
 
@@ -25,6 +26,12 @@ const COLUMNS = [
     cell: ({ transactional_id: id }) => button(id, () => showTransaction(id), "quiet"),
   },
   { title: "State", cell: (it) => stateBadge(it.state), sort: (it) => it.state },
+  numeric("Open for", (it) => it.open_ms, duration),
+  {
+    title: "Partitions",
+    style: "wrap",
+    cell: (it) => someOf(it.partitions.map(([topic, index]) => partitionLink(topic, index))),
+  },
   { title: "Coordinator", cell: (it) => brokerLink(it.coordinator) },
   numeric("Producer id", (it) => it.producer_id, String),
 ];
@@ -65,7 +72,9 @@ export function transactionsPage(view) {
   const load = async () => {
     const transactions = await get("transactions");
     pauseMs = 4000 + transactions.length;
-    table.show(transactions.sort((a, b) => rank(a) - rank(b)));
+    table.show(
+      transactions.sort((a, b) => rank(a) - rank(b) || (b.open_ms ?? 0) - (a.open_ms ?? 0)),
+    );
   };
   return [heading("Transactions"), view.poll(() => pauseMs, load, card("", table.element))];
 }

@@ -1,7 +1,7 @@
-// Form controls, and the dialogs in which every change is confirmed.
+// Form controls and dialogs.
 
 import { h, update } from "./dom.js";
-import { button, failure, toast } from "./widgets.js";
+import { button, failure } from "./widgets.js";
 
 /** @typedef {Record<string, string>} Values */
 
@@ -11,6 +11,13 @@ export const field = (label, control) => h("label.field", h("span", label), cont
 /** @type {(name: string, attributes?: import("./dom.js").Attributes) => HTMLInputElement} */
 export const input = (name, attributes) =>
   h("input", { name, autocomplete: "off", spellcheck: "false", ...attributes });
+
+/**
+ * Takes a 32-bit integer, unless `attributes` have another `max`.
+ * @type {typeof input}
+ */
+export const integer = (name, attributes) =>
+  input(name, { type: "number", min: 0, max: 2 ** 31 - 1, ...attributes });
 
 /** @type {(label: string, name: string, checked?: boolean) => HTMLElement} */
 export const checkbox = (label, name, checked) =>
@@ -62,7 +69,7 @@ export function form(fields, buttons, submit) {
 }
 
 /** @type {(title: string, content: Child, style?: string) => HTMLDialogElement} */
-function modal(title, content, style) {
+export function modal(title, content, style) {
   const dialog = h("dialog", { "aria-label": title, class: style }, h("div.stack", content));
   dialog.addEventListener("close", () => dialog.remove());
   document.body.append(dialog);
@@ -80,37 +87,4 @@ export function showDetails(title, content, style = "wide") {
   const dialog = modal(title, [header, content], style);
   dialog.setAttribute("closedby", "any");
   return dialog;
-}
-
-/**
- * @typedef {object} Change
- * @property {string} title
- * @property {Child} fields
- * @property {string} verb on the button
- * @property {boolean} [isDestructive]
- * @property {string} [nextPage]
- * @property {string} [style] of the dialog
- * @property {(values: Values) => Promise<string>} submit returns the message of success
- */
-
-/**
- * A button that opens the dialog for a change. A read-only console has none.
- * @type {(view: View, text: string, describe: () => Change, style?: string) => Child}
- */
-export function changeButton(view, text, describe, style) {
-  const open = () => {
-    const { title, fields, verb, isDestructive, nextPage, submit, style } = describe();
-    const buttons = [
-      button("Cancel", () => dialog.close()),
-      h(isDestructive ? "button.primary.bad" : "button.primary", verb),
-    ];
-    const content = form(fields, buttons, async (values) => {
-      toast(await submit(values));
-      dialog.close();
-      if (nextPage) view.leaveFor(nextPage);
-      else view.notifyChange();
-    });
-    const dialog = modal(title, [h("h2", title), content], style);
-  };
-  return view.isWritable && button(text, open, style);
 }

@@ -5,12 +5,16 @@ import { field, input, select } from "./forms.js";
 
 const CHOICES = { newest: "Newest", oldest: "Oldest", time: "Time", offset: "Offset" };
 
+/** @type {(name: string, value: string, required?: boolean) => HTMLInputElement} */
+export const timeInput = (name, value, required) =>
+  input(name, { type: "datetime-local", step: 0.001, required, value });
+
 /** @type {(label: string, initial: Record<string, string>) => Child} */
 export function positionFields(label, initial) {
   const from = select("from", CHOICES, initial.from);
-  const start = time(Date.parse(initial.time) || Date.now() - 3600e3).slice(0, 19);
+  const start = time(Date.parse(initial.time) || Math.floor(Date.now() / 1000 - 3600) * 1000);
   const controls = [
-    input("time", { type: "datetime-local", step: 1, required: true, value: start }),
+    timeInput("time", start, true),
     input("offset", {
       pattern: "[0-9]{1,19}",
       size: 12,

@@ -13,6 +13,7 @@ const THEMES = { auto: "System theme", light: "Light theme", dark: "Dark theme" 
 const SECTIONS = {
   overview: "M3 13h4l3-8 4 14 3-6h4",
   load: "M5 20v-6M12 20V4M19 20V10",
+  connections: "M9 3v5M15 3v5M6 8h12v4a6 6 0 0 1-12 0zM12 18v3",
   topics: "M4 6h16M4 12h11M4 18h14",
   groups: "M9 3h6v6H9zM3 16h6v5H3zM15 16h6v5h-6zM12 9v3M6 16v-4h12v4",
   schemas: "M9 4C5 4 8 12 4 12c4 0 1 8 5 8M15 4c4 0 1 8 5 8-4 0-1 8-5 8",

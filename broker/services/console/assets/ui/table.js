@@ -18,7 +18,7 @@ import { button, empty } from "./widgets.js";
  * @typedef {object} Options
  * @property {Child} [empty] shown without rows
  * @property {(row: Row) => string} [search] the text that the filter looks in
- * @property {View} [view] keeps the filter in its address
+ * @property {View} [view] keeps the filter and the order in its address
  * @property {Child} [tools] shown beside the filter
  * @property {number} [pageSize]
  * @property {() => void} [onBrowse] called when the user has brought other rows into view
@@ -104,6 +104,9 @@ export class Table {
     );
     const tools = h("div.row.spread", options.search && this.filter, options.tools);
     this.element = h("div.stack.table", tools, this.scroll, this.#note, this.#pager);
+    const order = options.view?.param("sort") ?? "";
+    const sorted = columns.find(({ title, sort }) => sort && title === order.replace(/^-/, ""));
+    if (sorted) this.#order(sorted, order.startsWith("-") ? -1 : 1);
   }
 
   /** @param {Row[]} rows */
@@ -160,14 +163,19 @@ export class Table {
 
   /** @param {Column<Row>} column */
   #sort(column) {
-    if (column === this.#sorted) this.#sign *= -1;
-    else this.#sign = column.style === "number" ? -1 : 1;
-    this.#sorted = column;
+    const first = column.style === "number" ? -1 : 1;
+    this.#order(column, column === this.#sorted ? -this.#sign : first);
+    this.options.view?.remember({ sort: `${this.#sign < 0 ? "-" : ""}${column.title}` });
+    this.#browse(0);
+  }
+
+  /** @type {(column: Column<Row>, sign: number) => void} */
+  #order(column, sign) {
+    [this.#sorted, this.#sign] = [column, sign];
     const order = this.#sign > 0 ? "ascending" : "descending";
     this.headers.forEach(
       (header, index) => (header.ariaSort = this.columns[index] === column ? order : null),
     );
-    this.#browse(0);
   }
 }
 

@@ -10,6 +10,19 @@ export const href = (page, params) => `#${page}?${new URLSearchParams(params)}`.
 /** @type {(name: string, text?: string) => HTMLElement} */
 export const topicLink = (name, text = name) => h("a", { href: href("topic", { name }) }, text);
 
+const LINKS_MAX = 3;
+
+/** @type {(links: HTMLElement[]) => HTMLElement} */
+export const someOf = (links) =>
+  h(
+    "div.row",
+    links.slice(0, LINKS_MAX),
+    links.length > LINKS_MAX && `and ${links.length - LINKS_MAX} more`,
+  );
+
+/** @param {string[]} topics */
+export const topicLinks = (topics) => someOf(topics.map((name) => topicLink(name)));
+
 /** @type {(name: string, partition: number) => HTMLElement} */
 export const partitionLink = (name, partition) =>
   h("a", { href: href("topic", { name, tab: "partitions" }) }, `${name}-${partition}`);
@@ -39,7 +52,7 @@ export const badge = (text, tone = "") => h(`span.badge.${tone}`, text);
 /** @type {[RegExp, Tone][]} */
 const STATE_TONES = [
   [/^(stable|active|mirroring|CompleteCommit)$/i, "good"],
-  [/^(dead|stopped|fenced)$/i, "bad"],
+  [/^(dead|stopped|fenced|failing)$/i, "bad"],
   [/^(empty|promoted|decommissioned|CompleteAbort)$/i, ""],
   [/^ongoing$/i, "info"],
 ];
@@ -47,6 +60,13 @@ const STATE_TONES = [
 /** @param {string} state of a group, a transaction, a broker or a mirror */
 export const stateBadge = (state) =>
   badge(words(state), STATE_TONES.find(([pattern]) => pattern.test(state))?.[1] ?? "warn");
+
+/** @param {BrokerShare} broker */
+export const brokerState = ({ state, live }) => [
+  (live || state !== "active") && stateBadge(state),
+  " ",
+  !live && stateBadge("fenced"),
+];
 
 /** @type {(tone: Tone, ...content: Child[]) => HTMLElement} */
 export const notice = (tone, ...content) => h(`div.notice.${tone}`, content);
@@ -103,9 +123,9 @@ export function tabs(view, params, panels) {
 export const toasts = h("div.toast", { role: "status" });
 let toastTimer = 0;
 
-/** @param {string} text */
-export function toast(text) {
-  update(toasts, notice("good", text));
+/** @type {(text: string, tone?: Tone) => void} */
+export function toast(text, tone = "good") {
+  update(toasts, notice(tone, text));
   clearTimeout(toastTimer);
-  toastTimer = setTimeout(() => update(toasts), 5000);
+  toastTimer = setTimeout(() => update(toasts), tone === "good" ? 5000 : 60_000);
 }

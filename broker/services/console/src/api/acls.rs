@@ -10,7 +10,7 @@ use crate::json::Json;
 
 /// Responds with `null` if the cluster has no authorizer.
 pub(super) async fn list(context: Context) -> Reply {
-    match Acls::new(&context.any_broker().await?).describe(&AclFilter::default()).await {
+    match Acls::new(&context.client.any_broker().await?).describe(&AclFilter::default()).await {
         Err(error) if error.code() == Some(ErrorCode::SECURITY_DISABLED) => Ok(Json::of(&())),
         acls => Ok(Json::of(&acls?)),
     }
@@ -22,7 +22,7 @@ pub(super) async fn create(context: Context) -> Reply {
     if let Some(acl) = acl.clone().decode().filter(|acl| acl.validate().is_ok()) {
         matching::check_acl(&acl).map_err(|error| ApiError::invalid(error.remedy()))?;
     }
-    Acls::new(&context.any_broker().await?).create(&[acl]).await?;
+    Acls::new(&context.client.any_broker().await?).create(&[acl]).await?;
     Ok(Json::done())
 }
 
@@ -31,6 +31,6 @@ pub(super) async fn delete(context: Context) -> Reply {
     let acl = acl
         .decode()
         .ok_or_else(|| ApiError::invalid("The request must specify exactly one ACL."))?;
-    Acls::new(&context.any_broker().await?).delete(&[acl.filter()]).await?;
+    Acls::new(&context.client.any_broker().await?).delete(&[acl.filter()]).await?;
     Ok(Json::done())
 }

@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
+use ringlane_client::loss::Change;
 use ringlane_client::route::{self, Target};
 use ringlane_client::{Client, Error, Isolation, NodeId, TopicInfo};
+use ringlane_http::http::StatusCode;
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::DeleteRecordsRequest;
 use ringlane_wire::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};
@@ -16,6 +18,13 @@ use crate::records;
 
 /// Below the request timeout of the console's client.
 const REPLICAS_TIMEOUT_MS: i32 = 15_000;
+
+/// Says what [`empty`] would delete. The deletion of the topic deletes the same.
+pub(super) async fn estimate(context: Context) -> Reply {
+    let topic = context.topic().await?;
+    let starts = context.partitions(&topic)?.into_iter().map(|index| (index, i64::MAX)).collect();
+    Ok(Json::of(&context.losses(Change::DeleteRecords(&topic.name, starts)).await))
+}
 
 pub(super) async fn empty(context: Context) -> Reply {
     let (client, topic) = (&context.client, context.topic().await?);
@@ -44,7 +53,9 @@ pub(super) async fn empty(context: Context) -> Reply {
 fn leaders(topic: &TopicInfo, partitions: &[i32]) -> Result<Vec<NodeId>, ApiError> {
     let leader = |index: &i32| {
         let message = || format!("Partition {index} has no leader, so nothing was deleted.");
-        topic.partitions[*index as usize].leader.ok_or_else(|| ApiError::unavailable(message()))
+        topic.partitions[*index as usize]
+            .leader
+            .ok_or_else(|| ApiError::new(StatusCode::CONFLICT, message()))
     };
     partitions.iter().map(leader).collect()
 }

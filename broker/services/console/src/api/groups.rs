@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use futures_util::stream::{self, StreamExt};
-use ringlane_client::groups::{self, Group, Progress};
+use ringlane_client::groups::{self, Group, Progress, TotalLag, causes, reset};
 use ringlane_client::{Client, Error};
 use ringlane_http::http::StatusCode;
 use serde::Serialize;
@@ -21,29 +21,33 @@ const CONCURRENT_SUMMARIES: usize = 8;
 struct Description {
     group: Group,
     progress: Vec<Progress>,
+    total: TotalLag,
+    /// Why it is behind, as `ringlane group describe` says it.
+    causes: Vec<String>,
 }
 
 #[derive(Serialize)]
 struct Summary {
     members: usize,
     topics: Vec<String>,
-    /// `None` if nothing is committed.
-    lag: Option<i64>,
-    /// The end of a partition is unknown, so `lag` lacks it.
-    is_lower_bound: bool,
+    #[serde(flatten)]
+    total: TotalLag,
 }
 
 pub(super) async fn list(context: Context) -> Reply {
     Ok(Json::of(&groups::list(&context.client).await?))
 }
 
-async fn description(client: &Client, id: &str) -> Result<Option<Description>, Error> {
+async fn look_up(client: &Client, id: &str) -> Result<Option<(Vec<Progress>, Group)>, Error> {
     let Some(group) = groups::describe(client, id).await? else { return Ok(None) };
-    Ok(Some(Description { progress: groups::progress(client, &group).await?, group }))
+    Ok(Some((groups::progress(client, &group).await?, group)))
 }
 
 pub(super) async fn describe(context: Context) -> Reply {
-    Ok(Json::of(&description(&context.client, context.text("id")?).await?.ok_or_else(missing)?))
+    let (client, id) = (&context.client, context.text("id")?);
+    let (progress, group) = look_up(client, id).await?.ok_or_else(missing)?;
+    let causes = causes::lines(id, &progress, &causes::blockers(client, &progress).await);
+    Ok(Json::of(&Description { group, total: TotalLag::of(&progress), progress, causes }))
 }
 
 /// Responds with a summary or `null` for each id in the body. With a topic in the query, a summary
@@ -60,19 +64,16 @@ pub(super) async fn summaries(context: Context) -> Reply {
 }
 
 async fn summary(context: &Context, id: &str) -> Option<Summary> {
-    let Description { group, mut progress } =
-        context.part(description(&context.client, id)).await.ok()??;
+    let (mut progress, group) = context.part(look_up(&context.client, id)).await.ok()??;
     let mut members = group.members.len();
     if let Some(topic) = context.query.get("topic") {
         progress.retain(|it| it.topic == topic);
         members = progress.iter().flat_map(|it| &it.members).collect::<BTreeSet<_>>().len();
     }
-    let lags = progress.iter().filter(|it| it.committed.is_some()).map(|it| it.lag);
-    let is_lower_bound = lags.clone().any(|lag| lag.is_none());
-    let lag = lags.map(Option::unwrap_or_default).reduce(i64::saturating_add);
+    let total = TotalLag::of(&progress);
     let mut topics: Vec<String> = progress.into_iter().map(|it| it.topic).collect();
     topics.dedup();
-    Some(Summary { members, topics, lag, is_lower_bound })
+    Some(Summary { members, topics, total })
 }
 
 pub(super) async fn delete(context: Context) -> Reply {
@@ -89,6 +90,9 @@ pub(super) async fn reset(context: Context) -> Reply {
         return Err(ApiError::new(StatusCode::CONFLICT, "The group has members. Stop them first."));
     }
     let offsets = groups::plan_reset(client, &topic.name, &partitions, position).await?;
+    let committed = reset::committed(client, id, group.kind).await?;
+    let moves = reset::measure(client, &committed, &offsets).await?;
+    context.confirm(&reset::consequences(id, &moves))?;
     groups::set_offsets(client, id, group.kind, &offsets).await?;
     Ok(Json::done())
 }

@@ -61,11 +61,10 @@ pub(super) async fn produce(context: Context) -> Reply {
     };
     let chosen = (new.partition, new.partitioner);
     let (partition, doubt) = place(&context.client, &topic, record.key, chosen).await;
+    context.confirm(doubt.as_slice())?;
     let producer = producer(&context);
     let written = producer.send(&topic.name, partition, &record).await?.await?;
-    Ok(Json::of(
-        &json!({ "partition": written.partition, "offset": written.offset, "doubt": doubt }),
-    ))
+    Ok(Json::of(&json!({ "partition": written.partition, "offset": written.offset })))
 }
 
 /// Returns the partition for `key`, and why that may be the wrong one. Unless the user has chosen a

@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use crate::context::{Context, Reply};
 use crate::json::Json;
-use crate::monitor::DescribeTopicHealth;
+use crate::monitor::DescribeHealth;
 
 #[derive(Default, Serialize)]
 struct Placement {
@@ -40,7 +40,7 @@ struct Log {
 
 pub(super) async fn describe(context: Context) -> Reply {
     let (client, topic) = (&context.client, context.topic().await?);
-    let call = DescribeTopicHealth { topic: Some(topic.name.to_string()) };
+    let call = DescribeHealth { topic: Some(topic.name.to_string()), names_all_topics: false };
     let health = manage::call(client, &call).await?;
     let (mut replicas, mut placement) = (BTreeMap::new(), Placement::default());
     for &(partition, broker, core) in &health.replica_cores {

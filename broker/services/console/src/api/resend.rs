@@ -23,8 +23,6 @@ struct Destination {
     topic: Option<String>,
     partition: Option<i32>,
     partitioner: Option<Partitioner>,
-    /// The user has seen the doubts of the plan.
-    is_confirmed: bool,
 }
 
 struct Plan {
@@ -42,11 +40,9 @@ pub(super) async fn check(context: Context) -> Reply {
 }
 
 pub(super) async fn resend(context: Context) -> Reply {
-    let to: Destination = context.body()?;
-    let Plan { record: stored, topic, partition, doubts } = plan(&context, &to).await?;
-    if !doubts.is_empty() && !to.is_confirmed {
-        return Err(ApiError::new(StatusCode::CONFLICT, doubts.join(" ")));
-    }
+    let Plan { record: stored, topic, partition, doubts } =
+        plan(&context, &context.body()?).await?;
+    context.confirm(&doubts)?;
     let headers = stored.headers.iter().map(|(key, value)| Header { key, value: value.as_deref() });
     let record = ProducerRecord {
         key: stored.key.as_deref(),
@@ -69,7 +65,10 @@ async fn plan(context: &Context, to: &Destination) -> Result<Plan, ApiError> {
     let (partition, offset) = (context.number("partition")?, context.number("offset")?);
     let (mut from, mut doubts) = (Origin { topic, partition, offset }, Vec::new());
     let gone = || ApiError { status: StatusCode::GONE, ..missing() };
-    let mut record = read(client, &from).await?.ok_or_else(gone)?;
+    let record = read(client, &from).await?;
+    // After the read, so that it is known to come from the topic that the page shows.
+    context.topic().await?;
+    let mut record = record.ok_or_else(gone)?;
     doubts.extend(transaction_doubt(client, &from, &record).await);
     let headers = record.headers.iter().map(|(name, value)| (&name[..], value.as_deref()));
     if let Some(origin) = Origin::of(headers) {

@@ -1,8 +1,9 @@
 //! The subjects of the schema registry, with the caller's permissions.
 
 use ringlane_http::http::{Method, StatusCode};
-use ringlane_registry::client::escape;
+use ringlane_registry::client::{escape, is_about_invalid_schema};
 use ringlane_registry::{Reader, SubjectSummary};
+use ringlane_schemas::Incompatibility;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -70,17 +71,41 @@ async fn post_candidate(context: &Context, path: &str) -> Result<Value, ApiError
     Ok(lookup(context)?.client().await?.call(Method::POST, path, &body).await?)
 }
 
-/// Responds with `is_compatible`, and with `messages` that say why not.
-pub(super) async fn check(context: Context) -> Reply {
-    let subject = escape(context.text("subject")?);
-    let path = format!("/compatibility/subjects/{subject}/versions?verbose=true");
-    Ok(Json::of(&post_candidate(&context, &path).await?))
+/// Returns the subject's version that equals the candidate.
+async fn version_of_candidate(context: &Context) -> Result<Option<i64>, ApiError> {
+    let path = format!("/subjects/{}", escape(context.text("subject")?));
+    match post_candidate(context, &path).await {
+        Err(error) if error.status == StatusCode::NOT_FOUND => Ok(None),
+        found => Ok(found?["version"].as_i64()),
+    }
 }
 
-/// Responds with the schema's `id`.
+/// Responds with the `version` that the candidate already is, or with `is_compatible` and the
+/// `reasons` against it.
+pub(super) async fn check(context: Context) -> Reply {
+    if let Some(version) = version_of_candidate(&context).await? {
+        return Ok(Json::of(&json!({ "version": version, "is_compatible": true, "reasons": [] })));
+    }
+    let subject = escape(context.text("subject")?);
+    let path = format!("/compatibility/subjects/{subject}/versions?verbose=true");
+    let result = post_candidate(&context, &path).await?;
+    let messages = result["messages"].as_array().into_iter().flatten().filter_map(Value::as_str);
+    if let Some(invalid) = messages.clone().find(|it| is_about_invalid_schema(it)) {
+        return Err(ApiError::invalid(invalid));
+    }
+    let mut reasons = Vec::from_iter(messages.clone().filter_map(Incompatibility::sentence_of));
+    if reasons.is_empty() {
+        reasons.extend(messages);
+    }
+    Ok(Json::of(&json!({ "is_compatible": result["is_compatible"], "reasons": reasons })))
+}
+
+/// Responds with the schema's `id` and `version`.
 pub(super) async fn register(context: Context) -> Reply {
     let path = format!("/subjects/{}/versions", escape(context.text("subject")?));
-    Ok(Json::of(&json!({ "id": post_candidate(&context, &path).await?["id"] })))
+    let id = post_candidate(&context, &path).await?["id"].take();
+    let version = version_of_candidate(&context).await.ok().flatten();
+    Ok(Json::of(&json!({ "id": id, "version": version })))
 }
 
 pub(super) async fn set_compatibility(context: Context) -> Reply {

@@ -1,10 +1,11 @@
 //! The settings of a topic or a broker, with their documentation.
 
+use ringlane_client::configs::Resource;
+use ringlane_client::loss::{self, Defaults};
 use ringlane_client::{ConfigSource, Connection};
-use ringlane_properties::{in_unit_of_setting, months_warning};
+use ringlane_properties::{in_unit_of_setting, meaning, months_warning};
+use ringlane_wire::messages::DescribeConfigsRequest;
 use ringlane_wire::messages::describe_configs::DescribeConfigsResource;
-use ringlane_wire::messages::incremental_alter_configs::{AlterConfigsResource, AlterableConfig};
-use ringlane_wire::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
 use serde::{Deserialize, Serialize};
 
 use crate::context::{Context, Reply};
@@ -13,8 +14,6 @@ use crate::json::Json;
 
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
-const SET: i8 = 0;
-const DELETE: i8 = 1;
 const CLUSTER_DEFAULT_SOURCE: i8 = 3;
 
 #[derive(Serialize)]
@@ -30,7 +29,7 @@ struct Setting<'a> {
 /// Returns the resource's type and name, and whom to ask: only a broker knows its own settings.
 async fn resource(context: &Context) -> Result<(i8, &str, Connection), ApiError> {
     if let Some(topic) = context.query.get("topic") {
-        return Ok((TOPIC, topic, context.any_broker().await?));
+        return Ok((TOPIC, topic, context.client.any_broker().await?));
     }
     context.client.refresh(&[]).await?;
     let connection = context.client.connection(context.number("broker")?).await?;
@@ -78,28 +77,49 @@ struct Change {
     value: Option<String>,
 }
 
-/// Converts a time or a size with a unit, as the commands do. A form has no place for a warning, so
-/// a retention time that may mean months is refused.
-pub(super) fn as_plain_number(key: &str, value: String) -> Result<String, ApiError> {
-    if let Some(warning) = months_warning(key, &value) {
-        return Err(ApiError::invalid(warning));
-    }
-    let invalid = |error| ApiError::invalid(format!("{key}={value}: {error}"));
-    let number = in_unit_of_setting(key, &value).map_err(invalid)?;
-    Ok(number.map_or(value, |number| number.to_string()))
+/// Settings as a person has typed them, in the form that brokers take.
+#[derive(Default)]
+pub(super) struct Typed {
+    pub(super) set: Vec<(String, String)>,
+    /// What each time and size means, in words.
+    pub(super) meanings: Vec<String>,
+    /// A retention time may have been meant as months.
+    pub(super) is_doubtful: bool,
 }
 
-pub(super) async fn alter(context: Context) -> Reply {
-    let Change { name, value } = context.body()?;
-    let value = value.map(|value| as_plain_number(&name, value)).transpose()?;
-    let (resource_type, resource_name, connection) = resource(&context).await?;
-    let config_operation = if value.is_some() { SET } else { DELETE };
-    let configs = vec![AlterableConfig { name: &name, config_operation, value: value.as_deref() }];
-    let resources = vec![AlterConfigsResource { resource_type, resource_name, configs }];
-    let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
-    let frame = connection.call(&request).await?;
-    for result in frame.decode::<IncrementalAlterConfigsRequest<'_>>()?.responses {
-        frame.check(result.error_code, resource_name, result.error_message)?;
+impl Typed {
+    pub(super) fn read(settings: Vec<(String, String)>) -> Result<Self, ApiError> {
+        let mut typed = Self::default();
+        for (key, value) in settings {
+            let invalid = |error| ApiError::invalid(format!("{key}={value}: {error}"));
+            let number = in_unit_of_setting(&key, &value).map_err(invalid)?;
+            typed.meanings.extend(meaning(&key, &value));
+            typed.is_doubtful |= months_warning(&key, &value).is_some();
+            typed.set.push((key, number.map_or(value, |number| number.to_string())));
+        }
+        Ok(typed)
     }
-    Ok(Json::done())
+}
+
+/// Responds with what the value means. It asks first if records would be deleted.
+pub(super) async fn alter(context: Context) -> Reply {
+    let (typed, unset) = match context.body()? {
+        Change { name, value: Some(value) } => (Typed::read(vec![(name, value)])?, Vec::new()),
+        Change { name, value: None } => (Typed::default(), vec![name]),
+    };
+    let (set, unset) = (&typed.set[..], &unset[..]);
+    context.client.refresh(&[]).await?;
+    let (resource, change) = match context.query.get("topic") {
+        Some(topic) => (Resource::topic(topic), loss::Change::Alter { topic, set, unset }),
+        None => {
+            let broker = Some(context.number("broker")?);
+            (Resource::broker(broker), loss::Change::Defaults(Defaults { broker, set, unset }))
+        }
+    };
+    let losses = if context.is_confirmed() { Vec::new() } else { context.losses(change).await };
+    if typed.is_doubtful || !losses.is_empty() {
+        context.confirm(&[&typed.meanings[..], &losses].concat())?;
+    }
+    resource.alter(&context.client, set, unset).await?;
+    Ok(Json::of(&typed.meanings))
 }

@@ -1,15 +1,16 @@
 //! Lists, describes, creates and deletes topics.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
 use ringlane_client::{NewTopic, NodeId, cluster, manage};
 use serde::{Deserialize, Serialize};
 
+use super::settings::Typed;
 use crate::context::{Context, Reply};
 use crate::error::ApiError;
 use crate::json::Json;
-use crate::monitor::{DescribeUsage, ListOfflineLogs};
+use crate::monitor::{DescribeHealth, DescribeUsage, Fault, ListOfflineLogs};
 use crate::records;
 
 /// With `ringlane.core.endpoints`, a core's node id is its broker's plus a multiple of this.
@@ -22,6 +23,8 @@ struct Row<'a> {
     replication: usize,
     offline: usize,
     under_replicated: usize,
+    /// A partition has too few replicas in sync to take `acks=all`.
+    is_below_minimum: bool,
     records: Option<i64>,
     bytes: Option<u64>,
     /// A partition is offline or its leader has not reported, so `records` and `bytes` lack it.
@@ -37,8 +40,23 @@ pub(super) async fn list(context: Context) -> Reply {
     let mut partitions = cluster::partitions(&context.client).await?;
     let usage = usage(&context).await.unwrap_or_default();
     mark_offline_logs(&context, &usage, &mut partitions).await;
-    let encode = move || Json::of(&rows(&partitions, &usage));
+    let below_minimum = below_minimum(&context, &partitions).await;
+    let encode = move || {
+        let mut rows = rows(&partitions, &usage);
+        rows.iter_mut().for_each(|row| row.is_below_minimum = below_minimum.contains(row.name));
+        Json::of(&rows)
+    };
     context.client.reactor().compute(encode).await.map_err(ApiError::unavailable)
+}
+
+/// Returns the topics that reject `acks=all`, or none without Describe on the cluster.
+async fn below_minimum(context: &Context, partitions: &Partitions) -> BTreeSet<String> {
+    if partitions.values().all(|partition| partition.isr.len() >= partition.replicas.len()) {
+        return BTreeSet::new();
+    }
+    let call = DescribeHealth { topic: None, names_all_topics: true };
+    let examples = manage::call(&context.client, &call).await.unwrap_or_default().examples;
+    examples.into_iter().filter(|it| it.0 == Fault::BelowMinIsr).map(|it| it.1).collect()
 }
 
 async fn usage(context: &Context) -> Result<Usage, ApiError> {
@@ -51,7 +69,7 @@ async fn usage(context: &Context) -> Result<Usage, ApiError> {
     Ok(join_all(brokers.map(|it| call(it.id))).await.into_iter().flatten().collect())
 }
 
-/// Asks the brokers that have reported their `usage`. Release 0.7 does not know the call.
+/// Asks the brokers that have reported their `usage`.
 async fn mark_offline_logs(context: &Context, usage: &Usage, partitions: &mut Partitions) {
     let call = async |id| {
         (id, context.part(manage::call_node(&context.client, id, &ListOfflineLogs {})).await)
@@ -129,18 +147,19 @@ struct Creation {
 }
 
 pub(super) async fn create(context: Context) -> Reply {
-    let mut creation: Creation = context.body()?;
-    for (key, value) in &mut creation.settings {
-        *value = super::settings::as_plain_number(key, std::mem::take(value))?;
+    let creation: Creation = context.body()?;
+    let typed = Typed::read(creation.settings)?;
+    if typed.is_doubtful {
+        context.confirm(&typed.meanings)?;
     }
     let topic = NewTopic {
         name: context.text("topic")?.to_owned(),
         partition_count: creation.partitions,
         replication_factor: creation.replication,
-        configs: creation.settings,
+        configs: typed.set,
     };
     context.admin().create_topic(&topic).await?;
-    Ok(Json::done())
+    Ok(Json::of(&typed.meanings))
 }
 
 pub(super) async fn delete(context: Context) -> Reply {

@@ -5,14 +5,13 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use ringlane_batch::{Record, batches};
-use ringlane_schemas::LogicalTypes;
 use serde::Serialize;
 
-use super::condition::{Condition, Source};
+use super::condition::{Condition, Source, Undecidable};
 use super::dead_letter::Origin;
 use super::filter::Filter;
 use super::payload::{Decoded, Detail, Payload, decode};
-use super::schemas::{Name, Part, Schemas};
+use super::schemas::{Form, Name, Part, Schemas};
 use super::transactions::Uncommitted;
 
 pub(super) const BATCH_BYTES_MAX: usize = 64 << 20;
@@ -44,10 +43,33 @@ impl Direction {
 #[derive(Clone)]
 pub(super) struct Selection {
     pub(super) direction: Direction,
+    /// Records after the first one of a time may be older than it.
+    pub(super) since_ms: i64,
     pub(super) filter: Option<Filter>,
-    pub(super) condition: Option<Condition>,
+    pub(super) conditions: Vec<Condition>,
     pub(super) rows_max: usize,
     pub(super) detail: Detail,
+}
+
+impl Selection {
+    fn matches(&self, record: &Record<'_>, reader: &mut Reader<'_>) -> Result<bool, Undecidable> {
+        if record.timestamp.0 < self.since_ms {
+            return Ok(false);
+        }
+        for condition in &self.conditions {
+            if !satisfies(record, condition, reader)? {
+                return Ok(false);
+            }
+        }
+        let Some(filter) = &self.filter else { return Ok(true) };
+        let headers = record.headers.clone().flat_map(|header| [Some(header.key), header.value]);
+        let parts = [Part::Key, Part::Value].into_iter();
+        let parts = parts.filter_map(|part| reader.read(part, record, Form::SHOWN));
+        Ok(parts.chain(headers.flatten().map(decode)).any(|field| {
+            filter.matches(&field.content)
+                || field.integer.is_some_and(|digits| filter.matches(digits.as_bytes()))
+        }))
+    }
 }
 
 /// A record for the page.
@@ -83,11 +105,15 @@ pub(super) struct Job {
     pub(super) schemas: Option<Schemas>,
     /// The schemas that the next batch waits for.
     pub(super) missing: BTreeSet<Name>,
+    /// Why the search cannot go on.
+    pub(super) refusal: Option<Undecidable>,
 }
 
 impl Job {
     pub(super) fn is_done(&self) -> bool {
-        self.range.is_empty() || self.rows.len() >= self.selection.rows_max
+        self.range.is_empty()
+            || self.rows.len() >= self.selection.rows_max
+            || self.refusal.is_some()
     }
 
     /// Works off some of the batches.
@@ -138,7 +164,15 @@ impl Job {
         let mut matches = VecDeque::new();
         for record in records.iter() {
             let record = record?;
-            if self.range.contains(&record.offset.0) && self.matches(&record, &mut reader) {
+            if !self.range.contains(&record.offset.0) {
+                continue;
+            }
+            let verdict = self.selection.matches(&record, &mut reader);
+            if let Err(refusal) = verdict {
+                self.refusal = Some(refusal);
+                return Ok(0);
+            }
+            if verdict.is_ok_and(|is_match| is_match) {
                 match self.selection.direction {
                     Direction::Forward if matches.len() == room => break,
                     Direction::Forward => matches.push_back(record),
@@ -153,20 +187,6 @@ impl Job {
         let rows = matches.iter().map(|record| row(partition, record, detail, &mut reader));
         self.rows.extend(rows.map(|row| Row { is_transactional: batch.is_transactional(), ..row }));
         Ok(records.len_bytes() + filtered_bytes + (JSON_BYTES_MAX - reader.budget_bytes))
-    }
-
-    fn matches(&self, record: &Record<'_>, reader: &mut Reader<'_>) -> bool {
-        if self.selection.condition.as_ref().is_some_and(|it| !satisfies(record, it, reader)) {
-            return false;
-        }
-        let Some(filter) = &self.selection.filter else { return true };
-        let headers = record.headers.clone().flat_map(|header| [Some(header.key), header.value]);
-        let parts = [Part::Key, Part::Value].into_iter();
-        let parts = parts.filter_map(|part| reader.read(part, record, LogicalTypes::All));
-        parts.chain(headers.flatten().map(decode)).any(|field| {
-            filter.matches(&field.content)
-                || field.integer.is_some_and(|digits| filter.matches(digits.as_bytes()))
-        })
     }
 
     fn add_error(&mut self, offsets: &Range<i64>, error: &dyn std::fmt::Display) {
@@ -184,44 +204,43 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    fn read<'r>(
-        &mut self,
-        part: Part,
-        record: &Record<'r>,
-        logical: LogicalTypes,
-    ) -> Option<Decoded<'r>> {
+    fn read<'r>(&mut self, part: Part, record: &Record<'r>, form: Form) -> Option<Decoded<'r>> {
         let budget_bytes = &mut self.budget_bytes;
         let typed =
-            self.schemas.and_then(|schemas| schemas.decode(part, record, logical, budget_bytes));
+            self.schemas.and_then(|schemas| schemas.decode(part, record, form, budget_bytes));
         let field = decode(part.of(record)?).with_schema(typed);
         Some(if part == Part::Key { field.with_integer() } else { field })
     }
 
     /// Reads a part for a row.
     fn show<'r>(&mut self, part: Part, record: &Record<'r>, detail: Detail) -> Option<Decoded<'r>> {
-        let mut field = self.read(part, record, LogicalTypes::All)?;
+        let mut field = self.read(part, record, Form::SHOWN)?;
         if field.is_avro && detail.is_exported {
-            let plain = self.read(part, record, LogicalTypes::None).filter(|plain| plain.is_avro);
+            let plain = self.read(part, record, Form::UNDERLYING).filter(|plain| plain.is_avro);
             field.underlying = plain.map(|plain| plain.content);
         }
         Some(field)
     }
 }
 
-fn satisfies(record: &Record<'_>, condition: &Condition, reader: &mut Reader<'_>) -> bool {
+fn satisfies(
+    record: &Record<'_>,
+    condition: &Condition,
+    reader: &mut Reader<'_>,
+) -> Result<bool, Undecidable> {
     let part = match &condition.source {
         Source::Key => Part::Key,
         Source::Value => Part::Value,
         Source::Header(name) => {
             let named = record.headers.clone().filter(|header| header.key == name.as_bytes());
-            return named.filter_map(|header| header.value).any(|value| condition.matches(value));
+            let mut values = named.filter_map(|header| header.value);
+            return values.try_fold(false, |any, value| Ok(any || condition.matches(value)?));
         }
     };
-    match reader.read(part, record, condition.logical_types()) {
+    match reader.read(part, record, Form::searched(condition.logical_types())) {
         Some(Decoded { integer: Some(digits), .. }) => condition.matches(digits.as_bytes()),
-        Some(field) if field.is_avro => condition.matches_avro(&field.content),
         Some(field) => condition.matches(&field.content),
-        None => false,
+        None => Ok(false),
     }
 }
 

@@ -35,16 +35,27 @@ impl Filter {
 
     pub(super) fn matches(&self, content: &[u8]) -> bool {
         match self {
-            Self::Text(text) => String::from_utf8_lossy(content).to_lowercase().contains(text),
+            Self::Text(text) => {
+                let content = String::from_utf8_lossy(content);
+                let has = |content: &str| content.to_lowercase().contains(text);
+                has(&content) || unescaped(&content).is_some_and(|plain| has(&plain))
+            }
             Self::Pattern(pattern) => pattern.is_match(content),
         }
     }
+}
+
+/// Many libraries write JSON's letters outside ASCII as `\u00f6`.
+fn unescaped(json: &str) -> Option<String> {
+    let json = Some(json).filter(|json| json.contains("\\u"))?;
+    Some(serde_json::from_str::<serde_json::Value>(json).ok()?.to_string())
 }
 
 #[test]
 fn text_ignores_case_and_a_pattern_sees_bytes() {
     let filter = |text, is_regex| Filter::new(text, is_regex).unwrap().unwrap();
     assert!(filter("kÖLN.", false).matches("in Köln.".as_bytes()));
+    assert!(filter("Köln", false).matches(br#"{"city": "K\u00f6ln"}"#));
     assert!(!filter("a.", false).matches(b"ab"));
     assert!(filter(r"^\xff\d+ö$", true).matches(b"\xff12\xc3\xb6"));
     assert!(["(", "(a{100}){100}"].iter().all(|text| Filter::new(text, true).is_err()));

@@ -3,13 +3,16 @@
 use std::cmp::Ordering;
 
 use jiff::Timestamp;
-use jiff::civil::{DateTime, Time};
+use jiff::civil::{Date, DateTime, Time};
+use jiff::tz::Offset;
+use ringlane_client::epoch_nanos;
 
 #[derive(Clone)]
 pub(super) enum Operand {
     Number(Number),
     Instant(Timestamp),
     LocalTime(DateTime),
+    Day(Date),
     TimeOfDay(Time),
     Text,
 }
@@ -19,25 +22,60 @@ impl Operand {
         (Number::parse(text).map(Self::Number))
             .or_else(|| text.parse().ok().map(Self::Instant))
             .or_else(|| local_time(text).map(Self::LocalTime))
+            .or_else(|| {
+                text.parse().ok().filter(|_| text.len() == "2026-01-31".len()).map(Self::Day)
+            })
             .or_else(|| time_of_day(text).map(Self::TimeOfDay))
             .unwrap_or(Self::Text)
     }
 
-    /// Orders `field` against this operand, which was written as `text`. A number has no order
-    /// with anything else.
-    pub(super) fn order_of(&self, field: &str, text: &str) -> Option<Ordering> {
-        let order = match self {
-            Self::Number(own) => return Some(Number::parse(field)?.compare(own)),
-            Self::Instant(own) => field.parse::<Timestamp>().ok().map(|field| field.cmp(own)),
-            Self::LocalTime(own) => local_time(field).map(|field| field.cmp(own)),
-            Self::TimeOfDay(own) => time_of_day(field).map(|field| field.cmp(own)),
-            Self::Text => None,
+    /// Orders `field` against this operand, which was written as `text`. A number or a time has no
+    /// order with text. The error is the remedy for two times whose order is open.
+    pub(super) fn order_of(
+        &self,
+        field: &str,
+        text: &str,
+    ) -> Result<Option<Ordering>, &'static str> {
+        let field = match self {
+            Self::Text => return Ok(Some(field.cmp(text))),
+            Self::Number(own) => {
+                let as_time = || Some((epoch(text)?, field.parse::<Timestamp>().ok()?));
+                let number = Number::parse(field).map(|field| field.compare(own));
+                return Ok(number.or_else(|| as_time().map(|(own, field)| field.cmp(&own))));
+            }
+            _ => match Self::parse(field) {
+                // 0 and -1 commonly stand for no time.
+                Self::Number(number) if number.sign < 1 => return Ok(None),
+                Self::Number(_) => Self::Instant(epoch(field).ok_or("compare it with a number")?),
+                other => other,
+            },
         };
-        Some(order.unwrap_or_else(|| field.cmp(text)))
+        Ok(Some(match (field, self) {
+            (Self::Instant(field), Self::Instant(own)) => field.cmp(own),
+            (Self::LocalTime(field), Self::LocalTime(own)) => field.cmp(own),
+            (Self::TimeOfDay(field), Self::TimeOfDay(own)) => field.cmp(own),
+            (Self::Day(field), Self::Day(own)) => field.cmp(own),
+            (Self::LocalTime(field), Self::Day(own)) => field.date().cmp(own),
+            (Self::Instant(field), Self::Day(own)) => {
+                Offset::UTC.to_datetime(field).date().cmp(own)
+            }
+            (Self::Text | Self::Number(_), _) => return Ok(None),
+            (Self::Instant(_), _) => {
+                return Err("write a time with a zone, as 2026-01-31T23:59:00Z");
+            }
+            (Self::LocalTime(_), _) => {
+                return Err("write a time without a zone, as 2026-01-31T23:59");
+            }
+            (Self::Day(_), _) => return Err("write a date, as 2026-01-31"),
+            (Self::TimeOfDay(_), _) => return Err("write a time of day, as 23:59"),
+        }))
     }
 }
 
-/// A date alone is none: as text it already has the right order.
+fn epoch(number: &str) -> Option<Timestamp> {
+    Timestamp::from_nanosecond(epoch_nanos(number.parse().ok()?)?).ok()
+}
+
 fn local_time(text: &str) -> Option<DateTime> {
     text.parse().ok().filter(|_| text.contains(':') && text.parse::<Timestamp>().is_err())
 }
@@ -99,7 +137,7 @@ fn each_row_ascends_and_its_cells_have_equal_spellings() {
         for (field, field_rank) in &all {
             for (text, rank) in &all {
                 let order = Operand::parse(text).order_of(field, text);
-                assert_eq!(order, Some(field_rank.cmp(rank)), "{field} and {text}");
+                assert_eq!(order, Ok(Some(field_rank.cmp(rank))), "{field} and {text}");
             }
         }
     }

@@ -54,6 +54,8 @@ pub(crate) struct Page {
     /// In how many partitions an open transaction keeps records out of an export.
     pub(super) held_partitions: usize,
     pub(super) topic_id: String,
+    /// By partition, so that a live tail can drop the rows that were deleted.
+    pub(super) log_starts: Vec<(i32, i64)>,
 }
 
 impl Page {

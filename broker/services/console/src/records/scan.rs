@@ -42,8 +42,16 @@ impl Scanner<'_> {
     ) -> Result<(Vec<Row>, usize), ApiError> {
         let (selection, batches, rows) = (self.selection.clone(), Vec::new(), Vec::new());
         let (schemas, missing) = (self.lookup.map(Lookup::known), BTreeSet::new());
-        let mut job =
-            Job { selection, partition, range: range.clone(), batches, rows, schemas, missing };
+        let mut job = Job {
+            selection,
+            partition,
+            range: range.clone(),
+            batches,
+            rows,
+            schemas,
+            missing,
+            refusal: None,
+        };
         let is_backward = self.selection.direction == Direction::Backward;
         let (mut width, mut len_bytes) = (self.selection.rows_max as i64, 0);
         while !job.is_done() {
@@ -73,7 +81,7 @@ impl Scanner<'_> {
     }
 
     fn fetch_bytes(&self) -> usize {
-        let is_filtered = self.selection.filter.is_some() || self.selection.condition.is_some();
+        let is_filtered = self.selection.filter.is_some() || !self.selection.conditions.is_empty();
         if is_filtered { FILTER_FETCH_BYTES } else { BROWSE_FETCH_BYTES }
     }
 
@@ -110,6 +118,9 @@ impl Scanner<'_> {
             let done =
                 if is_slow { reactor.blocking(work).await } else { reactor.compute(work).await };
             job = done.map_err(ApiError::unavailable)?;
+            if let Some(refusal) = job.refusal {
+                return Err(ApiError::invalid(refusal));
+            }
             if let Some(lookup) = self.lookup.filter(|_| !job.missing.is_empty()) {
                 for name in std::mem::take(&mut job.missing) {
                     lookup.load(self.topic, name).await;

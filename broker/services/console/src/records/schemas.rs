@@ -120,6 +120,23 @@ impl Part {
     }
 }
 
+/// How an Avro value is written as JSON.
+#[derive(Clone, Copy)]
+pub(super) struct Form {
+    logical: LogicalTypes,
+    marks_branches: bool,
+}
+
+impl Form {
+    pub(super) const SHOWN: Self = Self { logical: LogicalTypes::All, marks_branches: false };
+    pub(super) const UNDERLYING: Self = Self { logical: LogicalTypes::None, ..Self::SHOWN };
+
+    /// A condition looks through unions, so it must tell them from records.
+    pub(super) fn searched(logical: LogicalTypes) -> Self {
+        Self { logical, marks_branches: true }
+    }
+}
+
 /// A key or a value that names a schema.
 pub(super) struct Typed {
     /// Such as `AVRO schema 7`.
@@ -148,7 +165,7 @@ impl Schemas {
         &self,
         part: Part,
         record: &Record<'_>,
-        logical: LogicalTypes,
+        form: Form,
         budget_bytes: &mut usize,
     ) -> Option<Typed> {
         let (id, payload) = part.framed(record)?;
@@ -167,7 +184,7 @@ impl Schemas {
         let bytes_max = (JSON_BYTES_MIN + payload.len() * EXPANSION_MAX).min(JSON_BYTES_MAX);
         let is_avro = schema.schema_type() == SchemaType::Avro;
         let bytes_max = bytes_max.min(*budget_bytes);
-        let json = schema.decode_logical(&payload, bytes_max, logical);
+        let json = schema.decode_logical(&payload, bytes_max, form.logical, form.marks_branches);
         let json = json.map_err(|error| error.to_string());
         *budget_bytes -= json.as_ref().map_or(bytes_max, String::len);
         Some(Typed { schema: format!("{} schema {id}", schema.schema_type()), json, is_avro })

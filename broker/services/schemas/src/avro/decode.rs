@@ -9,6 +9,9 @@ use crate::error::{Result, invalid};
 use crate::limits::{MAX_PAYLOAD_BYTES, Output, deeper};
 use crate::varint::{read_zigzag, take};
 
+/// Tells the branch of a union from the only field of a record, for [`crate::Schema::decode_logical`].
+pub const BRANCH_MARK: char = '\0';
+
 /// The logical type of each node, and which of them to apply.
 type Annotations<'a> = (&'a [Option<Logical>], LogicalTypes);
 
@@ -161,7 +164,10 @@ impl<'a> Decoder<'a> {
             return self.out.push("null");
         }
         self.out.push("{")?;
-        self.out.serialize(node.label())?;
+        match self.out.marks_branches {
+            true => self.out.serialize(&format!("{BRANCH_MARK}{}", node.label()))?,
+            false => self.out.serialize(node.label())?,
+        }
         self.out.push(":")?;
         self.value(branch, deeper(depth)?)?;
         self.out.push("}")

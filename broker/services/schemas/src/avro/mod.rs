@@ -19,6 +19,7 @@ mod validate;
 
 pub(crate) use encode::QuotedDecimal;
 
+pub use decode::BRANCH_MARK;
 use logical::Logical;
 pub use logical::LogicalTypes;
 use model::Model;

@@ -1,11 +1,10 @@
 //! The controller that `--bootstrap-controller` reaches, for when no broker accepts connections.
 
+use ringlane_client::configs::Resource;
 use ringlane_client::{Client, ClientConfig, Connection, NodeId};
 use ringlane_command::failure::Failure;
 use ringlane_wire::messages::DescribeClusterRequest;
 use serde_json::Value;
-
-use crate::configs::Resource;
 
 /// The endpoint types of DescribeCluster (KIP-919). A cluster may have no controller listener.
 const CONTROLLERS: i8 = 2;

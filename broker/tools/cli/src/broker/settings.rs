@@ -1,6 +1,8 @@
 //! `ringlane broker config` and `ringlane broker loggers`.
 
 use clap::Args;
+use ringlane_client::configs::Resource;
+use ringlane_client::loss;
 use ringlane_client::{Client, NodeId};
 use ringlane_command::amounts::convert_settings;
 use ringlane_command::failure::Failure;
@@ -10,8 +12,7 @@ use ringlane_properties::{did_you_mean, nearest_name};
 use serde_json::Value;
 
 use super::controller::{self, Controller};
-use crate::configs::Resource;
-use crate::loss;
+use crate::question;
 use crate::rows::Rows;
 
 /// Show broker settings, or change them without a restart.
@@ -143,7 +144,7 @@ impl Config {
             None => {}
         }
         if scope.has_changes() {
-            loss::ask_without_brokers(&addresses, yes, scope.change())?;
+            question::ask_without_brokers(&addresses, yes, scope.change())?;
             let described = own.map(|(id, _)| controller.resource(Some(id)));
             return scope.alter(&client, target, described).await;
         }
@@ -162,7 +163,8 @@ impl Config {
         let rows = describe(client, asked, |id| Resource::broker(Some(id))).await?;
         scope.check_keys(&keys, &rows)?;
         if scope.has_changes() {
-            loss::ask(client, yes, &[loss::Change::Defaults(scope.change())]).await?;
+            question::ask_about_loss(client, yes, &[loss::Change::Defaults(scope.change())])
+                .await?;
             let described = Some(Resource::broker(Some(asked[0])));
             return scope.alter(client, Resource::broker(scope.broker), described).await;
         }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ringlane_client::configs::{self, CLIENT_METRICS, GROUP, Resource};
 use ringlane_client::{Client, Error, route};
 use ringlane_command::failure::Failure;
 use ringlane_sasl::scram::Hash;
@@ -9,7 +10,6 @@ use ringlane_wire::ErrorCode;
 
 use super::model::{QUOTAS, Topic, User};
 use super::survey;
-use crate::configs::{self, CLIENT_METRICS, GROUP, Resource};
 use crate::{quota, token};
 
 /// One note for each kind of omission that occurs.

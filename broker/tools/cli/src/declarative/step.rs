@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use ringlane_acl::{Acl, PatternType, Permission};
 use ringlane_client::NewTopic;
+use ringlane_client::loss::Change;
 use ringlane_client::rules::Rule;
 use ringlane_properties::Secret;
 use ringlane_sasl::scram::Hash;
 
 use super::model::{Login, Topic};
-use crate::loss::Change;
 
 /// One request, or a few that belong together.
 #[derive(Clone, Debug)]

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ringlane_client::cluster::{self, Reassignment};
+use ringlane_client::configs::Resource;
 use ringlane_client::managed::{ListManaged, Names};
 use ringlane_client::rules::ListRules;
 use ringlane_client::users::ListRotatingUsers;
@@ -17,7 +18,6 @@ use ringlane_sasl::scram::Hash;
 use ringlane_wire::ErrorCode;
 
 use super::model::{Declared, Found, Login, Topic, User, has_prefix};
-use crate::configs::Resource;
 use crate::{acl, quota};
 
 const AT_ONCE: usize = 32;

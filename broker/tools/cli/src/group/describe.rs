@@ -2,17 +2,16 @@
 
 use clap::Args;
 use ringlane_client::Client;
-use ringlane_client::groups::{self, Group, GroupType, Member, Progress};
+use ringlane_client::groups::causes::{self, Blockers};
+use ringlane_client::groups::{self, Group, GroupType, Member, Progress, TotalLag};
 use ringlane_command::connect::Connect;
 use ringlane_command::failure::{Failure, Named};
 use ringlane_command::hint;
 use ringlane_command::output::{
     Table, eprint_line, list, print, print_json, print_line, screen_size,
 };
+use ringlane_properties::rounded::duration;
 use serde_json::json;
-
-use super::causes::{self, Blockers};
-use crate::rows::duration;
 
 /// Show the state of groups, and the committed offset, lag and consumer of each partition.
 ///
@@ -100,14 +99,10 @@ fn show(group: &Group, rows: &[Progress], shows_members: bool, now_ms: i64) -> R
 }
 
 /// Returns the line with the sum of the known lags, or `None` if no lag is known.
-///
-/// The sum is only a lower bound if a partition has a committed offset but no lag, because it has
-/// no leader or its log is offline.
 fn total_lag(rows: &[Progress]) -> Option<String> {
-    let lag = rows.iter().filter_map(|row| row.lag).reduce(i64::saturating_add)?;
-    let is_partial = rows.iter().any(|row| row.committed.is_some() && row.lag.is_none());
-    let bound = if is_partial { "at least " } else { "" };
-    Some(format!("total lag: {bound}{lag}"))
+    let total = TotalLag::of(rows);
+    let bound = if total.is_lower_bound { "at least " } else { "" };
+    Some(format!("total lag: {bound}{}", total.lag?))
 }
 
 fn or_dash(value: Option<impl ToString>) -> String {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use clap::{ArgGroup, Args};
+use ringlane_client::groups::reset::{Move, committed, consequences, measure};
 use ringlane_client::groups::{self, GroupType};
 use ringlane_client::{Client, GroupOffset, OffsetAt, Position};
 use ringlane_command::connect::Connect;
@@ -15,25 +16,6 @@ use serde_json::json;
 
 use super::{describe, offsets_file};
 use crate::question::{cluster_of, confirm, must_ask};
-
-/// The new offset of a partition, and what it means for the group.
-struct Move {
-    to: GroupOffset,
-    before: Option<i64>,
-    /// By how many offsets of the log the group moves forward, or back if it is negative. `None`
-    /// without a committed offset.
-    distance: Option<i64>,
-}
-
-impl Move {
-    fn skipped(&self) -> Option<i64> {
-        self.distance.map(|distance| distance.max(0))
-    }
-
-    fn repeated(&self) -> Option<i64> {
-        self.distance.map(|distance| (-distance).max(0))
-    }
-}
 
 #[derive(Clone, Copy)]
 enum Target {
@@ -121,9 +103,7 @@ pub(super) async fn reset(client: Client, args: Reset) -> Result<(), Failure> {
              offsets; `ringlane group describe {group}` shows them"
         )));
     }
-    let committed = groups::offsets(&client, group, kind).await?;
-    let committed = committed.into_iter().map(|at| ((at.topic, at.partition), at.offset));
-    let committed: BTreeMap<(String, i32), i64> = committed.collect();
+    let committed = committed(&client, group, kind).await?;
     let moved = match args.to {
         Some(Target::Place(to)) => positions(&client, &args, to.fixed(&client), &committed).await?,
         Some(Target::Skip(count)) => skips(&client, &args, count, &committed).await?,
@@ -137,47 +117,6 @@ pub(super) async fn reset(client: Client, args: Reset) -> Result<(), Failure> {
         groups::set_offsets(&client, group, kind, &moved).await?;
     }
     show(&args, &moves)
-}
-
-/// Compares `moved` with the committed offsets. Records that are deleted already do not count.
-async fn measure(
-    client: &Client,
-    committed: &BTreeMap<(String, i32), i64>,
-    moved: &[GroupOffset],
-) -> Result<Vec<Move>, Failure> {
-    let mut moves = Vec::new();
-    for of_topic in moved.chunk_by(|one, other| one.topic == other.topic) {
-        let before = |to: &GroupOffset| committed.get(&(to.topic.clone(), to.partition)).copied();
-        let old = Vec::from_iter(of_topic.iter().map(|to| OffsetAt {
-            partition: to.partition,
-            offset: before(to).unwrap_or(to.offset),
-            timestamp: -1,
-        }));
-        let old = groups::clamp_to_log(client, &of_topic[0].topic, &old).await?;
-        moves.extend(of_topic.iter().zip(old).map(|(to, old)| Move {
-            to: to.clone(),
-            before: before(to),
-            distance: before(to).map(|_| to.offset - old.offset),
-        }));
-    }
-    Ok(moves)
-}
-
-/// Returns a sentence for each topic and direction. Markers and compacted records have offsets too,
-/// so the numbers are upper bounds.
-fn consequences(group: &str, moves: &[Move]) -> Vec<String> {
-    let mut sentences = Vec::new();
-    for of_topic in moves.chunk_by(|one, other| one.to.topic == other.to.topic) {
-        let topic = &of_topic[0].to.topic;
-        let skipped: i64 = of_topic.iter().filter_map(Move::skipped).sum();
-        let repeated: i64 = of_topic.iter().filter_map(Move::repeated).sum();
-        for (verb, count) in [("skip", skipped), ("repeat", repeated)] {
-            sentences.extend((count > 0).then(|| {
-                format!("this makes {group} {verb} up to {count} of the records of {topic}")
-            }));
-        }
-    }
-    sentences
 }
 
 /// The offsets of `to` in the topics that were named, or in those with committed offsets.

@@ -8,10 +8,11 @@ use ringlane_client::usage::{DescribeGrowth, Growth};
 use ringlane_client::{Client, manage};
 use ringlane_command::failure::Failure;
 use ringlane_command::output::{Table, eprint_line, print, print_json};
+use ringlane_properties::rounded::{duration, size};
 use serde_json::json;
 
 use super::shown;
-use crate::rows::{duration, size, warn_of_missing};
+use crate::rows::warn_of_missing;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 const DAY_MS: i64 = 86_400_000;

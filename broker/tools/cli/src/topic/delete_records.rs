@@ -1,6 +1,7 @@
 //! `ringlane topic delete-records`: advances log start offsets (KIP-107).
 
 use clap::Args;
+use ringlane_client::loss::Change;
 use ringlane_client::route::{self, Target};
 use ringlane_client::{Admin, Client, ConfigResource, Error, OffsetAt, Position};
 use ringlane_command::connect::Connect;
@@ -14,7 +15,7 @@ use ringlane_wire::messages::DeleteRecordsRequest;
 use ringlane_wire::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};
 use serde_json::json;
 
-use crate::loss::{self, Change};
+use crate::question;
 use crate::rows::Rows;
 
 const REPLICAS_TIMEOUT_MS: i32 = 20_000;
@@ -81,7 +82,7 @@ pub(super) async fn run(client: Client, args: DeleteRecords) -> Result<(), Failu
         let starts = of_topic.iter().map(|trim| (trim.partition, trim.new_start));
         Change::DeleteRecords(&of_topic[0].topic, starts.collect())
     });
-    loss::ask(&client, args.yes || args.dry_run, &Vec::from_iter(changes)).await?;
+    question::ask_about_loss(&client, args.yes || args.dry_run, &Vec::from_iter(changes)).await?;
     let (mut rows, mut outcome) = (Vec::new(), Ok(()));
     for trim in &trims {
         if !args.dry_run && trim.new_start > trim.old_start {

@@ -10,9 +10,10 @@ use ringlane_command::connect::Connect;
 use ringlane_command::failure::Failure;
 use ringlane_command::output::{Table, eprint_line, print, print_json};
 use ringlane_command::selection::whole_names;
+use ringlane_properties::rounded::{duration, size};
 use serde_json::json;
 
-use crate::rows::{duration, size, warn_of_missing};
+use crate::rows::warn_of_missing;
 
 /// List the topics, with their sizes and how long ago they were last written and read.
 ///

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use clap::Args;
 use ringlane_client::balance::{self, BrokerState};
+use ringlane_client::configs::Resource;
 use ringlane_client::route::{self, Target};
 use ringlane_client::{Client, Error, NodeId, PartitionInfo, cluster};
 use ringlane_command::connect::Connect;
@@ -14,7 +15,6 @@ use ringlane_wire::messages::DescribeLogDirsRequest;
 
 use super::moves::{self, Assignment};
 use super::placement::{Candidate, Placement};
-use crate::configs::Resource;
 
 const PROGRESS: &str = "`ringlane cluster moves` shows the progress";
 const MINIMUM_SETTING: &str = "min.insync.replicas";

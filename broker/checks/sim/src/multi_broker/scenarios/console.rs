@@ -3,6 +3,7 @@
 mod operations;
 mod resend;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ringlane_acl::{Operation, Permission};
@@ -177,6 +178,27 @@ fn a_session_has_the_rights_of_its_user_and_ends_with_the_password() {
 }
 
 #[test]
+fn a_session_ends_after_an_idle_hour_and_after_twelve_hours() {
+    let settings = ["ringlane.console.listener=https://0.0.0.0:9480"];
+    let mut brokers = secured(SecurityProtocol::SaslSsl, &settings);
+    let open_session =
+        |client: Client| async move { log_in(&client, "node", "rose").await.headers };
+    let (idle, busy) = (brokers.client(open_session), brokers.client(open_session));
+    let mut status_after = |minutes: u64, session: &BTreeMap<&'static str, String>| {
+        brokers.simulation.run_for(Duration::from_secs(60 * minutes));
+        let headers = session.clone();
+        brokers.client(|client| async move {
+            Browser { headers, ..log_in(&client, "node", "rose").await }.get("topics").await.0
+        })
+    };
+    assert_eq!([status_after(55, &busy), status_after(10, &idle)], [200, 401]);
+    for _ in 0..13 {
+        assert_eq!(status_after(48, &busy), 200);
+    }
+    assert_eq!(status_after(35, &busy), 401);
+}
+
+#[test]
 fn a_new_password_replaces_the_old_one_for_every_mechanism() {
     let settings =
         ["ringlane.console.listener=https://0.0.0.0:9480", "ringlane.console.writable=true"];
@@ -215,6 +237,24 @@ fn the_console_never_uses_the_certificate_of_its_broker() {
     assert_eq!(get(&mut brokers, 1, 9480, "/api/settings?topic=orders").0, 403);
     let mut brokers = secured(SecurityProtocol::Ssl, &[]);
     assert_eq!(get(&mut brokers, 1, 9480, "/").0, 0, "no listener takes a password");
+}
+
+#[test]
+fn a_broker_that_hangs_is_named_within_seconds() {
+    let mut brokers = cluster(3);
+    brokers.start();
+    create(&mut brokers, 3);
+    assert_eq!(get(&mut brokers, 2, 9480, "/api/overview").1["faults"], json!([]));
+    brokers.client(|client| async move {
+        // The session has a connection to every broker by now.
+        let browser = Browser::new(client.reactor(), "http://10.0.0.2:9480/api/".into());
+        assert_eq!(browser.get("topics").await.0, 200);
+    });
+    brokers.stall(1);
+    let (status, overview) = get(&mut brokers, 2, 9480, "/api/overview");
+    assert_eq!(status, 200, "{overview}");
+    let faults = overview["faults"].as_array().unwrap();
+    assert!(faults.iter().any(|it| it["text"] == "broker 1 does not respond"), "{faults:?}");
 }
 
 #[test]

@@ -22,7 +22,7 @@ fn brokers_that_create_topics_at_once_fill_a_budget_exactly() {
     let set = SetRule { rule: rule(), validate_only: false };
     brokers.client(async move |mut it| call(&mut it, &set).await).expect("a valid rule");
     brokers.simulation.run_for(Duration::from_secs(1));
-    let addresses = Vec::from_iter(brokers.nodes().map(|node| brokers.address(node)));
+    let addresses = Vec::from_iter(brokers.nodes().map(|node| brokers.member(node).address));
     let mut codes = brokers.client(async move |client| {
         let ask = async |number: usize| {
             let name = &format!("{PREFIX}{number}");

@@ -10,6 +10,7 @@ use std::path::Path;
 use report::{Directory, Move, Report};
 use ringlane_balancer::disks::{DescribeHomes, Homes, Layout, Obstacle};
 use ringlane_batch::PartitionIndex;
+use ringlane_client::configs::Resource;
 use ringlane_client::log_dirs::{self, LogDir};
 use ringlane_client::{Client, Error, NodeId, balance, cluster, manage};
 use ringlane_command::failure::Failure;
@@ -20,7 +21,6 @@ use ringlane_wire::ErrorCode;
 use serde_json::Value;
 
 use super::How;
-use crate::configs::Resource;
 use crate::topic::moves::{check_permission, cordoned_brokers, move_logs};
 
 const THROTTLE_SETTING: &str = "replica.alter.log.dirs.io.max.bytes.per.second";

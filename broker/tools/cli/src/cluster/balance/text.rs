@@ -7,8 +7,7 @@ use ringlane_client::balance::{
 };
 use ringlane_command::escape;
 use ringlane_command::output::{Table, list};
-
-use crate::rows::size;
+use ringlane_properties::rounded::size;
 
 /// Returns a table and an empty line, or nothing without rows.
 pub(super) fn section<T>(head: &[&str], rows: &[T], cells: impl Fn(&T) -> Vec<String>) -> String {

@@ -104,24 +104,20 @@ fn one_partition_is_reset_and_a_topic_knows_its_groups() {
         groups::set_offsets(&library, "billing", GroupType::Classic, &[at(0), at(1)])
             .await
             .unwrap();
-        for (partition, expected) in [(2, 400), (1, 200)] {
+        for (partition, expected) in [("2", 400), ("1", 428), ("1&confirmed", 200)] {
             let path = format!("offsets?id=billing&topic=orders&partition={partition}");
-            assert_eq!(browser.call("POST", &path, &json!({ "offset": "4" })).await.0, expected);
+            let (status, body) = browser.call("POST", &path, &json!({ "offset": "4" })).await;
+            assert_eq!(status, expected, "{body}");
+            let question = "this makes billing repeat up to 6 of the records of orders";
+            assert_eq!(body["error"] == question, status == 428, "{body}");
         }
         let (_, group) = browser.get("group?id=billing").await;
         assert_eq!(column(&group["progress"], "committed"), json!([10, 4]));
-        for (topic, expected) in [
-            (
-                TOPIC,
-                json!([{ "members": 0, "topics": [TOPIC], "lag": 6, "is_lower_bound": false }]),
-            ),
-            (
-                "other",
-                json!([{ "members": 0, "topics": [], "lag": null, "is_lower_bound": false }]),
-            ),
-        ] {
+        for (topic, expected) in [(TOPIC, json!([[TOPIC], 6])), ("other", json!([[], null]))] {
             let path = format!("groups/summaries?topic={topic}");
-            assert_eq!(browser.call("POST", &path, &json!(["billing"])).await.1, expected);
+            let (_, found) = browser.call("POST", &path, &json!(["billing"])).await;
+            assert_eq!(json!([found[0]["topics"], found[0]["lag"]]), expected);
+            assert_eq!(json!([found[0]["members"], found[0]["is_lower_bound"]]), json!([0, false]));
         }
         assert_eq!(status(&browser, "DELETE", "records?topic=__consumer_offsets").await, 400);
     });

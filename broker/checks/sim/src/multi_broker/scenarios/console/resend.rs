@@ -41,8 +41,10 @@ async fn put(
 }
 
 /// Sends a record of `parked` again. Returns the copy's place and content, or the refusal.
-async fn resend(console: &Browser, offset: i64, to: Value) -> String {
-    let path = format!("record/resend?topic=parked&partition=0&offset={offset}");
+async fn resend(console: &Browser, offset: i64, mut to: Value) -> String {
+    let is_confirmed = to.as_object_mut().unwrap().remove("is_confirmed") == Some(true.into());
+    let consent = if is_confirmed { "&confirmed" } else { "" };
+    let path = format!("record/resend?topic=parked&partition=0&offset={offset}{consent}");
     let (status, written) = console.call("POST", &path, &to).await;
     let Some(topic) = written["topic"].as_str() else {
         return format!("{status} {}", written["error"].as_str().unwrap());
@@ -90,7 +92,7 @@ fn a_dead_letter_is_sent_as_its_original_or_its_copy_and_never_as_a_null() {
         admin.create_topic(&NewTopic::new("jobs", PARTITIONS as i32)).await.unwrap();
         let other = json!({ "partition": 4, "value": "another" });
         assert_eq!(console.call("POST", "record?topic=jobs", &other).await.1["offset"], 0);
-        assert_starts(&resend(console, reference, json!({})).await, "409 The record at offset 0");
+        assert_starts(&resend(console, reference, json!({})).await, "428 The record at offset 0");
         assert_eq!(resend(console, copy, json!({})).await, "jobs-4 17 bill");
     });
 }
@@ -131,11 +133,11 @@ fn aborted_and_open_records_are_marked_and_sent_only_after_a_confirmation() {
         let to = |is_confirmed| json!({ "topic": "jobs", "is_confirmed": is_confirmed });
         assert_starts(
             &resend(console, offsets[1], to(false)).await,
-            "409 Its transaction was aborted",
+            "428 Its transaction was aborted",
         );
         assert_starts(
             &resend(console, offsets[4], to(false)).await,
-            "409 Its transaction may still",
+            "428 Its transaction may still",
         );
         assert_starts(&resend(console, offsets[2], to(false)).await, "jobs-");
         assert_starts(&resend(console, offsets[1], to(true)).await, "jobs-");
@@ -157,10 +159,7 @@ fn a_key_goes_to_the_partition_that_the_producers_of_the_topic_choose() {
             assert_eq!(copy, format!("jobs-{} {key} new", home(key)));
             let (_, written) =
                 console.call("POST", "record?topic=jobs", &json!({ "key": key })).await;
-            assert_eq!(
-                (&written["partition"], &written["doubt"]),
-                (&json!(home(key)), &Value::Null)
-            );
+            assert_eq!(written["partition"], home(key));
         }
         let java = |key: &str| Partitioner::Murmur2.partition(key.as_bytes(), PARTITIONS);
         let at = keys.iter().position(|key| java(key) != home(key)).unwrap();
@@ -168,7 +167,7 @@ fn a_key_goes_to_the_partition_that_the_producers_of_the_topic_choose() {
         let mut to = json!({ "topic": "jobs", "partitioner": "murmur2" });
         assert_eq!(
             resend(console, at as i64, to.clone()).await,
-            format!("409 Its partition is {wrong}, but the key has records in partition {right}.")
+            format!("428 Its partition is {wrong}, but the key has records in partition {right}.")
         );
         to["is_confirmed"] = true.into();
         assert_starts(&resend(console, at as i64, to).await, &format!("jobs-{wrong} "));

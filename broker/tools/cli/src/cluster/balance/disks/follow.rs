@@ -7,10 +7,10 @@ use ringlane_client::log_dirs::{self, LogDir};
 use ringlane_client::{Client, NodeId};
 use ringlane_command::failure::Failure;
 use ringlane_command::output::{eprint_line, overwrite_line};
+use ringlane_properties::rounded::size;
 
 use super::report::Move;
 use crate::cluster::balance::watch::{LINE_INTERVAL, PATIENCE, POLL_INTERVAL};
-use crate::rows::size;
 
 /// Where a log is.
 #[derive(Clone, Copy, Default)]

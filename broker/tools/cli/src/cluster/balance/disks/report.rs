@@ -6,10 +6,10 @@ use ringlane_balancer::disks::{Load, Reason};
 use ringlane_client::NodeId;
 use ringlane_command::failure::Failure;
 use ringlane_command::output::{print, print_json};
+use ringlane_properties::rounded::size;
 use serde_json::{Value, json};
 
 use crate::cluster::balance::text::{change, duration, remarks, section};
-use crate::rows::size;
 
 #[derive(Clone)]
 pub(super) struct Move {

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use ringlane_client::{Client, NodeId, route};
-
 use crate::configs::{Layer, Resource};
+use crate::{Client, NodeId, route};
 
 /// The topic settings by which records are deleted. A broker's have the prefix `log.`.
 pub(super) const SETTINGS: [&str; 3] = ["retention.ms", "retention.bytes", "cleanup.policy"];
@@ -14,15 +13,18 @@ pub(super) type Values = Vec<(String, String)>;
 
 /// A change of the settings of one broker, or of all.
 #[derive(Clone, Copy)]
-pub(crate) struct Defaults<'a> {
-    pub(crate) broker: Option<NodeId>,
-    pub(crate) set: &'a [(String, String)],
-    pub(crate) unset: &'a [String],
+pub struct Defaults<'a> {
+    /// `None` for all.
+    pub broker: Option<NodeId>,
+    /// The new values.
+    pub set: &'a [(String, String)],
+    /// The settings whose values are removed.
+    pub unset: &'a [String],
 }
 
 impl Defaults<'_> {
     /// Returns whether it can delete records, whatever the brokers have now.
-    pub(super) fn may_delete(&self) -> bool {
+    pub fn may_delete(&self) -> bool {
         let is_limit = |(_, value): &(String, String)| !value.starts_with('-') && !value.is_empty();
         as_topic_values(self.set).iter().any(is_limit)
             || self.unset.iter().any(|name| topic_key(name).is_some())

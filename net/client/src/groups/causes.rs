@@ -2,19 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use ringlane_client::groups::Progress;
-use ringlane_client::open_connections::{self, Filter, ListConnections};
-use ringlane_client::{Client, manage, transactions};
+use ringlane_properties::rounded::duration;
 use serde::Serialize;
 
-use crate::rows::duration;
+use crate::groups::Progress;
+use crate::open_connections::{self, Filter, ListConnections};
+use crate::{Client, manage, transactions};
 
 /// Finding the owner of a transaction takes a request to every broker.
 const OWNERS_MAX: usize = 8;
 
 /// An open transaction, as far as the caller may know it.
 #[derive(Default, Serialize)]
-pub(super) struct Blocker {
+pub struct Blocker {
     producer_id: i64,
     transactional_id: Option<String>,
     /// Of a connection that has written with that id.
@@ -24,10 +24,10 @@ pub(super) struct Blocker {
 }
 
 /// By producer id.
-pub(super) type Blockers = BTreeMap<i64, Blocker>;
+pub type Blockers = BTreeMap<i64, Blocker>;
 
 /// Looks up the transactions that block `rows`. What the caller may not describe stays unknown.
-pub(super) async fn blockers(client: &Client, rows: &[Progress]) -> Blockers {
+pub async fn blockers(client: &Client, rows: &[Progress]) -> Blockers {
     let ids = rows.iter().filter_map(|row| row.explanation.blocking_producer_id);
     let mut all: Blockers = ids
         .map(|producer_id| (producer_id, Blocker { producer_id, ..Default::default() }))
@@ -55,7 +55,7 @@ pub(super) async fn blockers(client: &Client, rows: &[Progress]) -> Blockers {
 }
 
 /// Returns a line for each cause, with the partitions that have it.
-pub(super) fn lines(group: &str, rows: &[Progress], blockers: &Blockers) -> Vec<String> {
+pub fn lines(group: &str, rows: &[Progress], blockers: &Blockers) -> Vec<String> {
     let mut lines = Vec::new();
     let stuck =
         rows.iter().filter_map(|row| Some((row, row.explanation.stuck_ms?, row.committed?)));

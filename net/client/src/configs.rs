@@ -1,9 +1,7 @@
-//! Reads and changes the settings of brokers, their loggers, and client metrics subscriptions.
+//! Reads and changes the settings of topics, brokers, their loggers, and client metrics subscriptions.
 
 use std::collections::BTreeMap;
 
-use ringlane_client::route::{self, Target};
-use ringlane_client::{Client, Connection, Error, NodeId, ResponseFrame};
 use ringlane_properties::{HIDDEN, is_secret, is_sensitive};
 use ringlane_wire::Request;
 use ringlane_wire::messages::describe_configs::DescribeConfigsResource;
@@ -13,10 +11,16 @@ use ringlane_wire::messages::{
 };
 use serde_json::{Value, json};
 
+use crate::route::{self, Target};
+use crate::{Client, Connection, Error, NodeId, ResponseFrame};
+
+const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
 const BROKER_LOGGER: i8 = 8;
-pub(crate) const CLIENT_METRICS: i8 = 16;
-pub(crate) const GROUP: i8 = 32;
+/// The resource type of a client metrics subscription.
+pub const CLIENT_METRICS: i8 = 16;
+/// The resource type of a group.
+pub const GROUP: i8 = 32;
 
 const SET: i8 = 0;
 const DELETE: i8 = 1;
@@ -31,7 +35,7 @@ pub(crate) struct Layer {
 }
 
 /// Something that has settings.
-pub(crate) struct Resource {
+pub struct Resource {
     resource_type: i8,
     name: String,
     target: Target<'static>,
@@ -41,7 +45,7 @@ pub(crate) struct Resource {
 
 impl Resource {
     /// One broker, or the defaults of all.
-    pub(crate) fn broker(id: Option<NodeId>) -> Self {
+    pub fn broker(id: Option<NodeId>) -> Self {
         let name = id.map(|id| id.to_string()).unwrap_or_default();
         Self {
             resource_type: BROKER,
@@ -51,11 +55,18 @@ impl Resource {
         }
     }
 
-    pub(crate) fn loggers(id: NodeId) -> Self {
+    /// The log levels of a broker.
+    pub fn loggers(id: NodeId) -> Self {
         Self { resource_type: BROKER_LOGGER, ..Self::broker(Some(id)) }
     }
 
-    pub(crate) fn subscription(name: &str) -> Self {
+    /// The settings of a topic.
+    pub fn topic(name: &str) -> Self {
+        Self { resource_type: TOPIC, ..Self::subscription(name) }
+    }
+
+    /// A client metrics subscription.
+    pub fn subscription(name: &str) -> Self {
         Self {
             resource_type: CLIENT_METRICS,
             name: name.to_owned(),
@@ -65,7 +76,8 @@ impl Resource {
     }
 
     /// Sends its requests to a controller, and so needs no broker.
-    pub(crate) fn through(self, controller: Connection) -> Self {
+    #[must_use]
+    pub fn through(self, controller: Connection) -> Self {
         Self { controller: Some(controller), ..self }
     }
 
@@ -82,7 +94,7 @@ impl Resource {
     }
 
     /// Returns `name`, `value`, `source` and `read_only` of each setting, by name.
-    pub(crate) async fn describe(&self, client: &Client) -> Result<Vec<Value>, Error> {
+    pub async fn describe(&self, client: &Client) -> Result<Vec<Value>, Error> {
         let resources = vec![DescribeConfigsResource {
             resource_type: self.resource_type,
             resource_name: &self.name,
@@ -142,7 +154,7 @@ impl Resource {
     }
 
     /// Returns those of `keys` that Ringlane documents as having no effect.
-    pub(crate) async fn without_effect(
+    pub async fn without_effect(
         &self,
         client: &Client,
         keys: Vec<&str>,
@@ -168,7 +180,7 @@ impl Resource {
     }
 
     /// Applies all changes or none.
-    pub(crate) async fn alter(
+    pub async fn alter(
         &self,
         client: &Client,
         set: &[(String, String)],
@@ -195,7 +207,7 @@ impl Resource {
 }
 
 /// Returns the subscriptions, or the groups that have settings of their own.
-pub(crate) async fn names(client: &Client, resource_type: i8) -> Result<Vec<String>, Error> {
+pub async fn names(client: &Client, resource_type: i8) -> Result<Vec<String>, Error> {
     let request = ListConfigResourcesRequest { resource_types: vec![resource_type] };
     let subject = if resource_type == GROUP { "the groups" } else { "the subscriptions" };
     let listed = route::call(client, Target::Any, &request, |frame| {

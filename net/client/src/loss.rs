@@ -1,31 +1,34 @@
-//! Estimates what a change would delete at once, and asks a person at a terminal before it.
+//! Estimates what a change would delete at once. The commands and the console ask before it.
 
 mod defaults;
 
 use std::collections::BTreeMap;
 
-pub(crate) use defaults::Defaults;
+pub use defaults::Defaults;
 use defaults::{SETTINGS, as_topic_values};
-use ringlane_client::{
-    Admin, Client, ConfigEntry, ConfigResource, ConfigSource, Position, log_dirs, remote, route,
-};
-use ringlane_command::failure::Failure;
+use ringlane_properties::rounded::size;
 
 use crate::configs::Resource;
-use crate::question::{cluster_of, confirm, must_ask};
-use crate::rows::size;
+use crate::{
+    Admin, Client, ConfigEntry, ConfigResource, ConfigSource, Position, log_dirs, remote, route,
+};
 
 const TIERING: &str = "remote.storage.enable";
 const BY_TIMESTAMP: &str = "ringlane.retention.by.timestamp";
 
 /// A change that may delete records.
-pub(crate) enum Change<'a> {
+pub enum Change<'a> {
+    /// The deletion of a topic.
     Delete(&'a str),
     /// With the new start offsets by partition.
     DeleteRecords(&'a str, BTreeMap<i32, i64>),
+    /// New settings of a topic.
     Alter {
+        /// Its name.
         topic: &'a str,
+        /// The new values.
         set: &'a [(String, String)],
+        /// The settings that go back to their defaults.
         unset: &'a [String],
     },
     /// New broker settings, which all topics follow.
@@ -33,59 +36,40 @@ pub(crate) enum Change<'a> {
 }
 
 /// What a topic would lose.
-pub(crate) struct Loss {
+pub struct Loss {
     topic: String,
     /// Of one replica. `None` if it cannot be estimated, as without the permission to see sizes.
     bytes: Option<u64>,
+    /// The offsets before the new start. 0 if their number is unknown.
+    records: i64,
     is_tiered: bool,
 }
 
 impl Loss {
     /// Of a change of the brokers' settings whose effect is unknown.
-    fn by_defaults() -> Self {
+    pub fn by_defaults() -> Self {
         let topic = "every topic that has no such setting of its own".to_owned();
-        Self { topic, bytes: None, is_tiered: false }
+        Self { topic, bytes: None, records: 0, is_tiered: false }
     }
 
-    pub(crate) fn sentence(&self) -> String {
+    /// Says what is lost.
+    pub fn sentence(&self) -> String {
         let sentence = match self.bytes {
             Some(bytes) => format!("this deletes up to about {} of {}", size(bytes), self.topic),
             None => format!("this may delete records of {}", self.topic),
+        };
+        let sentence = match self.records {
+            0 => sentence,
+            1 => format!("{sentence} (1 record)"),
+            count => format!("{sentence} ({count} records)"),
         };
         let remote = "; what it deletes from the remote store cannot be brought back";
         sentence + if self.is_tiered { remote } else { "" }
     }
 }
 
-/// Fails unless `changes` delete nothing, or the user agrees. Scripts are never asked.
-pub(crate) async fn ask(
-    client: &Client,
-    has_agreed: bool,
-    changes: &[Change<'_>],
-) -> Result<(), Failure> {
-    if !must_ask(has_agreed) {
-        return Ok(());
-    }
-    let sentences = Vec::from_iter(estimate(client, changes).await.iter().map(Loss::sentence));
-    confirm(&cluster_of(client), &sentences)
-}
-
-/// Like [`ask`] for [`Change::Defaults`] at `controllers`, when no broker can be asked about the
-/// topics.
-pub(crate) fn ask_without_brokers(
-    controllers: &[String],
-    has_agreed: bool,
-    change: Defaults<'_>,
-) -> Result<(), Failure> {
-    if !change.may_delete() || !must_ask(has_agreed) {
-        return Ok(());
-    }
-    let cluster = format!("the cluster whose controller is at {}", controllers.join(","));
-    confirm(&cluster, &[Loss::by_defaults().sentence()])
-}
-
 /// Returns what `changes` would delete.
-pub(crate) async fn estimate(client: &Client, changes: &[Change<'_>]) -> Vec<Loss> {
+pub async fn estimate(client: &Client, changes: &[Change<'_>]) -> Vec<Loss> {
     let mut losses = Vec::new();
     if !changes.iter().any(Change::may_delete) {
         return losses;
@@ -135,7 +119,7 @@ async fn settings_of(client: &Client, topic: &str) -> Vec<ConfigEntry> {
 }
 
 /// Returns whether a topic is known to have `remote.storage.enable=true`.
-pub(crate) async fn is_tiered(client: &Client, topic: &str) -> bool {
+pub async fn is_tiered(client: &Client, topic: &str) -> bool {
     let settings = settings_of(client, topic).await;
     settings.iter().any(|it| it.name == TIERING && it.value.as_deref() == Some("true"))
 }
@@ -187,7 +171,7 @@ impl<'a> Sizes<'a> {
         bytes_max: u64,
     ) -> Option<Loss> {
         let (is_tiered, remote_bytes) = self.remote(topic).await;
-        let loss = |bytes| Loss { topic: topic.to_owned(), bytes, is_tiered };
+        let loss = |bytes| Loss { topic: topic.to_owned(), bytes, records: 0, is_tiered };
         let Ok(info) = self.client.topic(topic).await else { return None };
         let partitions = (0..).zip(&info.partitions);
         if partitions.clone().any(|(_, it)| it.leader.is_none()) {
@@ -202,7 +186,7 @@ impl<'a> Sizes<'a> {
             };
             offsets.push(found);
         }
-        let (mut total, mut has_records) = (0, false);
+        let (mut total, mut records, mut has_records) = (0, 0, false);
         let is_known = self.bytes.is_some() && remote_bytes.is_some();
         let counts =
             offsets[1].iter().zip(&offsets[2]).map(|(first, end)| end.offset - first.offset);
@@ -217,9 +201,12 @@ impl<'a> Sizes<'a> {
             let share =
                 (kept - first.offset).max(0) as f64 / (end.offset - first.offset).max(1) as f64;
             total += ((bytes as f64 * share.min(1.0)) as u64).max(bytes.saturating_sub(bytes_max));
+            records += (kept.min(end.offset) - first.offset).max(0);
             has_records |= share > 0.0 || !is_known && bytes_max < u64::MAX;
         }
-        (has_records || total > 0).then(|| loss(is_known.then_some(total)))
+        // A limit in bytes may delete more records than these.
+        let records = if bytes_max == u64::MAX { records } else { 0 };
+        (has_records || total > 0).then(|| Loss { records, ..loss(is_known.then_some(total)) })
     }
 
     /// Returns the greatest loss of each topic on any broker, or `None` if that is unknown.
@@ -249,7 +236,7 @@ impl<'a> Sizes<'a> {
         if values.iter().any(ends_tiering)
             && let (true, bytes @ (None | Some(1..))) = self.remote(topic).await
         {
-            return Some(Loss { topic: topic.to_owned(), bytes, is_tiered: true });
+            return Some(Loss { topic: topic.to_owned(), bytes, records: 0, is_tiered: true });
         }
         let current = settings_of(self.client, topic).await;
         let entry = |key: &str| current.iter().find(|it| it.name == key);

@@ -25,25 +25,22 @@ const PARTITIONS_PER_CALL: usize = 3000;
 /// A hung leader must leave time for the groups that follow.
 const CALL_TIMEOUT: Duration = Duration::from_millis(1500);
 
-/// The positions of a group, and whether it has members.
-pub(crate) type GroupPositions = (Vec<Position>, bool);
-
 /// Returns the lag in each position of each group. What a leader has not reported by `deadline`
 /// is unknown.
 pub(crate) async fn explain(
     shard: &Rc<Shard>,
-    groups: Vec<GroupPositions>,
+    groups: Vec<Vec<Position>>,
     deadline: Instant,
 ) -> Vec<Vec<PartitionLag>> {
-    let positions = Vec::from_iter(groups.iter().flat_map(|(positions, _)| positions));
+    let positions = Vec::from_iter(groups.iter().flatten());
     let mut unread = Vec::with_capacity(positions.len());
     for chunk in positions.chunks(PARTITIONS_PER_CALL) {
         unread.extend(ask_leaders(shard, chunk, deadline).await);
     }
     let (mut unread, now_ms) = (unread.into_iter(), shard.reactor.wall_clock_ms());
-    let of_group = |(positions, has_members): GroupPositions| {
+    let of_group = |positions: Vec<Position>| {
         let rows = positions.into_iter().zip(&mut unread).map(|(position, unread)| PartitionLag {
-            lag: judge(&position, has_members, unread, now_ms),
+            lag: judge(&position, unread, now_ms),
             records: unread.map(|it| it.records),
             at: (position.topic, position.partition, position.offset),
         });
@@ -52,19 +49,15 @@ pub(crate) async fn explain(
     groups.into_iter().map(of_group).collect()
 }
 
-fn judge(
-    position: &Position,
-    has_members: bool,
-    unread: Option<Unread>,
-    now_ms: i64,
-) -> Explanation {
+fn judge(position: &Position, unread: Option<Unread>, now_ms: i64) -> Explanation {
     let commit_time_ms = position.times_ms.map(|(committed_ms, _)| committed_ms);
     let Some(unread) = unread else { return Explanation { commit_time_ms, ..Default::default() } };
     let stuck_ms = position.times_ms.and_then(|(committed_ms, moved_ms)| {
         // Consumers that assign partitions themselves show only by their commits that they run.
-        let is_running = has_members || now_ms.saturating_sub(committed_ms) < STUCK_MS;
+        let is_running = position.has_reader || now_ms.saturating_sub(committed_ms) < STUCK_MS;
         let can_read = unread.lost == 0 && unread.open_producer_id.is_none();
         let ms = now_ms.saturating_sub(moved_ms).min(unread.age_ms);
+        let ms = unread.unblocked_ms.map_or(ms, |since| ms.min(since));
         (is_running && can_read && ms >= STUCK_MS).then_some(ms)
     });
     Explanation {
@@ -151,10 +144,16 @@ async fn unread_in(shard: &Shard, partition: &Partition, offset: Option<i64>) ->
     let stable = partition.last_stable_offset().offset();
     let producers = first.filter(|(offset, _)| *offset == stable).map(|_| partition.producers());
     let open = producers.into_iter().flatten().find(|it| it.transaction_start == Some(stable));
+    let age_ms = first.map_or(0, |(_, ms)| shard.reactor.wall_clock_ms().saturating_sub(ms).max(0));
+    let (now, blocked_at) = (shard.reactor.now(), &partition.usage.blocked_at);
+    if open.is_some() && age_ms >= BLOCKED_MS {
+        blocked_at.set(Some(now));
+    }
     Some(Unread {
+        unblocked_ms: blocked_at.get().map(|at| now.saturating_since(at).as_millis() as i64),
         records: (end.0 - from.0).max(0),
         lost: from.0 - offset.0,
-        age_ms: first.map_or(0, |(_, ms)| shard.reactor.wall_clock_ms().saturating_sub(ms).max(0)),
+        age_ms,
         open_producer_id: open.map(|it| it.producer_id.0),
     })
 }
@@ -162,10 +161,11 @@ async fn unread_in(shard: &Shard, partition: &Partition, offset: Option<i64>) ->
 #[test]
 fn a_group_is_stuck_only_while_it_runs_and_has_an_old_record_to_read() {
     const NOW_MS: i64 = 1_000_000;
-    let judged = |(committed_ago, moved_ago): (i64, i64), has_members, unread| {
+    let judged = |(committed_ago, moved_ago): (i64, i64), has_reader, unread| {
         let times_ms = Some((NOW_MS - committed_ago, NOW_MS - moved_ago));
-        let position = Position { topic: "t".into(), partition: 0, offset: Some(5), times_ms };
-        let lag = judge(&position, has_members, Some(unread), NOW_MS);
+        let position =
+            Position { topic: "t".into(), partition: 0, offset: Some(5), times_ms, has_reader };
+        let lag = judge(&position, Some(unread), NOW_MS);
         (lag.stuck_ms, lag.blocking_producer_id)
     };
     let old = Unread { records: 1, age_ms: 60_000, ..Unread::default() };
@@ -174,6 +174,8 @@ fn a_group_is_stuck_only_while_it_runs_and_has_an_old_record_to_read() {
     assert_eq!(judged((90_000, 90_000), false, old), (None, None), "it has stopped");
     assert_eq!(judged((1000, 1000), true, old), (None, None), "it is only slow");
     assert_eq!(judged((1000, 90_000), true, Unread { age_ms: 2000, ..old }), (None, None));
+    let freed = Unread { unblocked_ms: Some(2000), ..old };
+    assert_eq!(judged((1000, 90_000), true, freed), (None, None), "a transaction has just ended");
     let open = Unread { open_producer_id: Some(7), ..old };
     assert_eq!(judged((1000, 90_000), true, open), (None, Some(7)));
     assert_eq!(judged((1000, 90_000), true, Unread { age_ms: 100, ..open }), (None, None));

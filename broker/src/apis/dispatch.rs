@@ -134,7 +134,7 @@ apis! {
     UnregisterController => admin::unregister_controller, [Alter Cluster] audited;
     Manage => manage,
         [Describe Cluster, Alter Cluster, ClusterAction Cluster, DescribeConfigs Cluster,
-         AlterConfigs Cluster, Delete Cluster, Describe Topic, Delete Topic,
+         AlterConfigs Cluster, Delete Cluster, Describe Topic, Read Topic, Delete Topic,
          Describe Group, Describe TransactionalId] audited;
 }
 

@@ -7,7 +7,7 @@ use std::rc::Rc;
 pub(crate) use ringlane_admin::topic_creation::{TopicRequest, is_controllers_name, is_legal_name};
 use ringlane_admin::{deleted_topics, replication_defaults};
 use ringlane_config::{DEAD_LETTERS_TOPIC, TopicConfig, tiering};
-use ringlane_controller::{Command, NewTopic, Outcome};
+use ringlane_controller::{Command, CommandError, NewTopic, Outcome, RecordKind};
 use tracing::info;
 
 use super::{ControllerUnavailable, Mode, OnFailover};
@@ -66,8 +66,16 @@ pub(crate) async fn create_with_defaults(
     shard: &Rc<Shard>,
     names: &[String],
 ) -> Result<Outcome, ControllerUnavailable> {
-    let topic_requests = names.iter().map(|name| request_with_defaults(shard, name)).collect();
-    create(shard, topic_requests, Mode::Carry).await
+    let requests = || names.iter().map(|name| request_with_defaults(shard, name)).collect();
+    // Clients ask again and again, so a rule's refusal must not cost a write to the metadata log.
+    if shard.image.current().records(RecordKind::TOPIC_RULES).next().is_some() {
+        let outcome = create(shard, requests(), Mode::Validate).await?;
+        let is_refused = |it: &Result<_, _>| matches!(it, Err(CommandError::PolicyViolation(_)));
+        if matches!(&outcome, Outcome::TopicsCreated(all) if all.iter().all(is_refused)) {
+            return Ok(outcome);
+        }
+    }
+    create(shard, requests(), Mode::Carry).await
 }
 
 fn request_with_defaults(shard: &Shard, name: &str) -> TopicRequest {

@@ -57,5 +57,5 @@ pub(super) async fn propose(
             return Ok(outcome);
         }
     }
-    Err(ControllerError::Refused("other brokers keep changing topics with the same budget".into()))
+    Err(ControllerError::Refused("other brokers keep changing topics under the same rule".into()))
 }

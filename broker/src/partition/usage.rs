@@ -21,6 +21,8 @@ pub(crate) struct Usage {
     pub(crate) since: Instant,
     /// When a consumer last got records from it.
     pub(crate) read_at: Cell<Option<Instant>>,
+    /// When a group was last seen to wait for a transaction in it.
+    pub(crate) blocked_at: Cell<Option<Instant>>,
     /// The older one is a day old at least, unless it is the first.
     older: Cell<Mark>,
     newer: Cell<Mark>,
@@ -32,7 +34,14 @@ impl Usage {
     pub(super) fn new(now: Instant, size_bytes: u64) -> Self {
         let mark = Cell::new(Mark { at: now, appended_bytes: size_bytes, size_bytes });
         let (read_at, is_in_sync) = (Cell::new(None), Cell::new(true));
-        Self { since: now, read_at, older: mark.clone(), newer: mark, is_in_sync }
+        Self {
+            since: now,
+            blocked_at: read_at.clone(),
+            read_at,
+            older: mark.clone(),
+            newer: mark,
+            is_in_sync,
+        }
     }
 
     pub(super) fn note_append(

@@ -6,12 +6,13 @@ use std::future::ready;
 use std::rc::Rc;
 
 use ringlane_client::groups::lag::PartitionLag;
+use ringlane_coordinator::group::Position;
 use ringlane_coordinator::group::{GroupSummary, Groups};
 use ringlane_reactor::{Instant, ShardId};
 use ringlane_sorted::SortedMap;
 
 use super::metrics_endpoint::{Family, Page};
-use crate::lag::{self, GroupPositions};
+use crate::lag;
 use crate::shard::Shard;
 
 /// One call to the shards copies about so many offsets.
@@ -156,8 +157,8 @@ fn add_topic(page: &mut Page, group: &str, rows: &[PartitionLag]) {
     }
 }
 
-fn positions_of(shard: &Shard, id: &str) -> GroupPositions {
+fn positions_of(shard: &Shard, id: &str) -> Vec<Position> {
     let all =
         shard.groups.all().into_iter().filter_map(|it| it.sample(|groups| groups.positions(id)));
-    all.max_by_key(|(positions, _)| positions.len()).unwrap_or_default()
+    all.max_by_key(Vec::len).unwrap_or_default()
 }

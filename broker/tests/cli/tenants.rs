@@ -1,6 +1,6 @@
 //! A shared cluster: `ringlane rule`, `ringlane connection`, the use of topics, and a group's lag.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rdkafka::ClientConfig;
 use rdkafka::consumer::{BaseConsumer, Consumer};
@@ -45,6 +45,7 @@ fn a_rule_refuses_creations_changes_and_dry_runs_and_its_budget_is_shown() {
     for line in [
         "topic create ml.b --config retention.bytes=1GiB",
         "topic create ml.b --dry-run",
+        "topic create ml.b ml.c -c retention.bytes=500MiB -c segment.bytes=100MiB --dry-run",
         "topic alter ml.a --partitions 3",
         "topic alter ml.a --unset retention.bytes --dry-run",
     ] {
@@ -155,6 +156,8 @@ fn a_lag_names_its_transaction_and_its_loss_and_a_reset_skips_one_record() {
     );
     assert!(run(&broker, "group describe g").contains("ringlane transaction fence pay"));
     assert!(metrics(&broker).contains(r#"partitions{group="g",topic="t",state="blocked"} 1"#));
+    let writers = object(&broker, "connection list --transactional-id pay --topic t");
+    assert_eq!(writers.as_array().map(Vec::len), Some(1), "{writers}");
     producer.commit_transaction(TIMEOUT).expect("committed");
 
     exits(2, &broker, "group reset g --topic t --to +1", "");
@@ -170,12 +173,20 @@ fn a_lag_names_its_transaction_and_its_loss_and_a_reset_skips_one_record() {
 fn a_partition_without_a_commit_has_a_lag() {
     let broker = Broker::start(&["group.initial.rebalance.delay.ms=0"]);
     run(&broker, "topic create t");
-    exits(0, &broker, "produce t", "poison\nnext\n");
+    // A timestamp in the future must not hide the time that the records have waited.
+    let future = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970").as_millis();
+    let poison = format!(r#"{{"value":"poison","timestamp":{}}}"#, future + 3_000_000);
+    exits(0, &broker, "produce t --json", &poison);
+    exits(0, &broker, "produce t", "next\n");
+    run(&broker, "topic create left");
+    exits(0, &broker, "produce left", "unread\n");
+    run(&broker, "group reset g --topic left --to 0");
     let mut config = config(&broker, "group.id", "g");
     config.set("enable.auto.commit", "false").set("auto.offset.reset", "earliest");
     let consumer: BaseConsumer = config.create().expect("a consumer");
     consumer.subscribe(&["t"]).expect("a valid name");
     consumer.poll(TIMEOUT).expect("a record").expect("no error");
-    let row = &object(&broker, "group describe g")["partitions"][0];
+    let row = &object(&broker, "group describe g")["partitions"][1];
     assert!(row["lag"] == 2 && row["behind_ms"].as_i64() > Some(0), "{row}");
+    assert!(run(&broker, "group describe g").contains("no member reads left"));
 }

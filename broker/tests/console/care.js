@@ -2,7 +2,7 @@
 
 const assert = require("node:assert/strict");
 const { spawn } = require("node:child_process");
-const { readFileSync } = require("node:fs");
+const { readFileSync, renameSync, writeFileSync } = require("node:fs");
 const { consume, parseLines, produce, ringlane, run } = require("./browser.js");
 
 const numbered = (length) => Array.from({ length }, (_, n) => ({ key: "k", value: `${n}` }));
@@ -215,5 +215,45 @@ async function clients(user, page) {
   }
 }
 
-const all = { settings, deleting, cancelling, producing, searching, subjects, groups, clients };
+async function stores(user, page) {
+  const tiered = "--config remote.storage.enable=true --config local.retention.ms=1";
+  create("history", numbered(300), `--partitions 1 ${tiered}`);
+  await user.open("#tiering");
+  await page.getByRole("row", { name: /history Tiered 0 B 0 B [1-9]/ }).waitFor();
+  await user.open("#topic?name=history");
+  await user.sees("50 records shown · 250 more to read");
+  assert.equal(parseLines((await user.exportRecords({}))[1]).length, 300);
+  const store = process.env.STORE;
+  renameSync(store, `${store}.away`);
+  writeFileSync(store, "");
+  await user.open("#tiering");
+  await page.getByRole("row", { name: /history Failing/ }).waitFor({ timeout: 90_000 });
+  await user.open("#overview");
+  await user.sees("The tiered data of topic history cannot be read.");
+  await user.sees("Unhealthy");
+}
+
+async function mirrors(user, page) {
+  const { SOURCE, SOURCE_PID } = process.env;
+  ringlane(`topic create copied --bootstrap ${SOURCE}`);
+  ringlane(`mirror create dr --source ${SOURCE}`);
+  await user.open("#mirrors");
+  await page.getByRole("row", { name: "copied dr Mirroring" }).waitFor();
+  process.kill(Number(SOURCE_PID), "SIGKILL");
+  await page.getByRole("row", { name: /^dr Failing/ }).waitFor({ timeout: 90_000 });
+  await page.getByRole("row", { name: "copied dr Failing" }).waitFor();
+}
+
+const all = {
+  settings,
+  deleting,
+  cancelling,
+  producing,
+  searching,
+  subjects,
+  groups,
+  clients,
+  stores,
+  mirrors,
+};
 run(all[process.argv[2]]);

@@ -587,12 +587,12 @@ async function secured(user, page) {
   assert.equal(await page.locator("tbody tr").count(), 1);
   // The reader may change none of what it sees.
   await page.getByRole("link", { name: "orders-value" }).click();
-  for (const [opener, verb] of [
-    ["Set compatibility", "Save"],
-    ["Register version", "Register"],
+  for (const [opener, values, verb] of [
+    ["Set compatibility", {}, "Save"],
+    ["Register version", { text: '{"type":"record","name":"Order","fields":[]}' }, "Register"],
   ]) {
     await user.click(opener);
-    await user.click(verb, user.dialog);
+    await user.submit(values, verb, user.dialog);
     await user.dialog.getByText(/permission|denied/i).waitFor();
     await user.click("Cancel");
   }

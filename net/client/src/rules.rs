@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use ringlane_properties::Unit;
 use serde::{Deserialize, Serialize};
 
 use crate::manage::Call;
@@ -47,11 +48,19 @@ impl Rule {
     }
 }
 
+/// Writes a value of `subject`, and after a large time or size what that is in words.
+pub fn amount(subject: &str, value: &str) -> String {
+    match Unit::of_setting(subject).zip(value.parse().ok().filter(|number| *number >= 100_000)) {
+        Some((unit, number)) => format!("{value} ({})", unit.describe(number)),
+        None => value.to_owned(),
+    }
+}
+
 impl fmt::Display for Rule {
     /// Writes the bounds, as in `replicas>=3, cleanup.policy=delete or compact`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let min = self.min.iter().map(|(subject, value)| format!("{subject}>={value}"));
-        let max = self.max.iter().map(|(subject, value)| format!("{subject}<={value}"));
+        let min = self.min.iter().map(|(key, value)| format!("{key}>={}", amount(key, value)));
+        let max = self.max.iter().map(|(key, value)| format!("{key}<={}", amount(key, value)));
         let allow =
             self.allow.iter().map(|(subject, all)| format!("{subject}={}", all.join(" or ")));
         f.write_str(&Vec::from_iter(min.chain(max).chain(allow)).join(", "))

@@ -55,7 +55,7 @@ impl Dating<'_> {
         &self,
         mut offsets: Range<Offset>,
     ) -> Result<Option<(Offset, i64)>, ReadError> {
-        let (log, mut skipped) = (self.0, 0);
+        let (log, mut skipped, mut first) = (self.0, 0, None);
         while !offsets.is_empty() {
             let from = offsets.start;
             let read = async |source: &Source| {
@@ -82,9 +82,15 @@ impl Dating<'_> {
                     appended_ms.unwrap_or(0).saturating_sub(timestamp_ms.unwrap_or(0)).max(0);
             }
             let written_ms = batch.max_timestamp.0.saturating_add(delay_ms);
-            return Ok(Some((batch.base_offset.max(from), written_ms)));
+            let offset = first.map_or(batch.base_offset.max(from), |(offset, _)| offset);
+            first = Some((offset, written_ms));
+            // A timestamp in the future tells nothing, but a later batch is no older than this one.
+            if written_ms <= log.0.reactor.wall_clock_ms() || skipped >= SKIPPED_MAX {
+                break;
+            }
+            skipped += 1;
         }
-        Ok(None)
+        Ok(first)
     }
 
     async fn is_invisible(&self, batch: &Batch) -> Result<bool, ReadError> {

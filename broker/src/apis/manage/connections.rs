@@ -14,8 +14,8 @@ use serde_json::json;
 
 use super::Failure;
 use crate::apis::{Peer, Request};
-use crate::shard::Shard;
 use crate::shard::clients::activity::Activity;
+use crate::shard::{NODE_CLIENT_ID, Shard};
 
 /// A filter, as every shard applies it.
 struct Selection {
@@ -86,8 +86,9 @@ async fn select_on(shard: Rc<Shard>, selection: Arc<Selection>) -> Vec<OpenConne
     for activity in shard.clients.open.all() {
         let client =
             activity.client.get().and_then(|client| client.upgrade()?.downcast::<Peer>().ok());
-        if let Some(peer) = client.filter(|peer| !activity.is_closing() && selection.matches(peer))
-        {
+        if let Some(peer) = client.filter(|peer| {
+            !activity.is_closing() && selection.matches(peer) && !is_node(&shard, peer)
+        }) {
             rows.push(describe(&shard, &activity, &peer));
             if selection.closes {
                 activity.close("an administrator has closed it");
@@ -96,6 +97,14 @@ async fn select_on(shard: Rc<Shard>, selection: Arc<Selection>) -> Vec<OpenConne
         shard.reactor.yield_if_due().await;
     }
     rows
+}
+
+/// Another broker is no client. One that only gives itself that name lacks the permission.
+fn is_node(shard: &Shard, peer: &Peer) -> bool {
+    let authorizer = &shard.authorizer;
+    let allowed = || authorizer.allowed(&peer.session(), Resource::CLUSTER);
+    **peer.client_id.borrow() == *NODE_CLIENT_ID
+        && (!authorizer.is_enabled() || allowed().contains(Operation::ClusterAction))
 }
 
 impl Selection {

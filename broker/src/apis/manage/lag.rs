@@ -20,17 +20,28 @@ pub(super) async fn explain(
     let (shard, id) = (&request.shard, call.group.clone());
     request.require(Operation::Describe, Resource::group(&id)).map_err(with_message)?;
     let read = move |all: &mut Groups, _| (all.positions(&id), Effects::default());
-    let (mut positions, has_members) =
-        groups::with(shard, &call.group, read).await.map_err(with_message)?;
+    let mut positions = groups::with(shard, &call.group, read).await.map_err(with_message)?;
     positions.extend(call.share_starts.into_iter().map(|(topic, partition, offset)| Position {
         topic,
         partition,
         offset,
         times_ms: None,
+        has_reader: false,
     }));
     positions.retain(|it| request.is_allowed(Operation::Describe, Resource::topic(&it.topic)));
     let deadline = shard.reactor.now() + TIMEOUT;
-    Ok(lag::explain(shard, vec![(positions, has_members)], deadline).await.concat())
+    let mut rows = lag::explain(shard, vec![positions], deadline).await.concat();
+    // Kafka names a partition's producers only to those who may read it.
+    let is_operator = request.is_allowed(Operation::Describe, Resource::CLUSTER);
+    for PartitionLag { at: (topic, ..), lag, .. } in &mut rows {
+        if let Some(id) = &mut lag.blocking_producer_id
+            && !is_operator
+            && !request.is_allowed(Operation::Read, Resource::topic(topic))
+        {
+            *id = -1;
+        }
+    }
+    Ok(rows)
 }
 
 pub(super) async fn unread(

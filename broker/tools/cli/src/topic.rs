@@ -12,6 +12,7 @@ use std::cell::Cell;
 use clap::{ArgGroup, Args, Subcommand};
 use ringlane_client::configs::Resource;
 use ringlane_client::loss::{self, Change};
+use ringlane_client::rules::PlannedTopic;
 use ringlane_client::{
     Admin, Client, ConfigChange, ConfigEntry, ConfigResource, ConfigSource, Error, NewTopic,
     Position,
@@ -177,6 +178,19 @@ impl Topic {
 }
 
 async fn create(client: Client, args: Create) -> Result<(), Failure> {
+    if args.dry_run && args.names.len() > 1 {
+        // Together they may exceed a budget that each keeps.
+        let existing = client.all_topics().await?;
+        let new = args.names.iter().filter(|name| existing.iter().all(|it| *it.name != ***name));
+        let planned = |name: &String| PlannedTopic {
+            name: name.clone(),
+            partitions: args.partitions,
+            replicas: args.replication_factor,
+            set: args.configs.clone(),
+            unset: Vec::new(),
+        };
+        validate::by_rules(&client, Vec::new(), new.map(planned).collect()).await?;
+    }
     for name in &args.names {
         create_one(&client, name, &args).await?;
     }

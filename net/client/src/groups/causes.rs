@@ -68,7 +68,8 @@ pub fn lines(group: &str, rows: &[Progress], blockers: &Blockers) -> Vec<String>
             "  read the record: ringlane consume {topic} {place} --from {offset} -n 1"
         ));
         lines.push(format!(
-            "  skip it, with the group stopped: ringlane group reset {group} --topic {topic} {place} --to +1"
+            "  skip it, with the group stopped: ringlane group reset {group} --topic {topic} {place} \
+             --to +1 --isolation-level read_committed"
         ));
     }
     for (id, blocker) in blockers {
@@ -86,6 +87,21 @@ pub fn lines(group: &str, rows: &[Progress], blockers: &Blockers) -> Vec<String>
     if let count @ 1.. = lost.clone().map(|row| row.explanation.lost_records).sum::<i64>() {
         lines.push(format!("{}: up to {count} records were deleted unread", places(lost)));
     }
+    let beyond = rows.iter().filter(|row| row.end.is_some() && row.committed > row.end);
+    if beyond.clone().next().is_some() {
+        lines.push(format!("{}: the commit is beyond the end of the log", places(beyond)));
+    }
+    let is_read = |rows: &[Progress]| rows.iter().any(|row| !row.members.is_empty());
+    let has_readers = is_read(rows);
+    for of_topic in rows.chunk_by(|one, other| one.topic == other.topic).filter(|_| has_readers) {
+        if !is_read(of_topic) && of_topic.iter().any(|row| row.lag > Some(0)) {
+            let topic = &of_topic[0].topic;
+            lines.push(format!("no member reads {topic}"));
+            lines.push(format!(
+                "  forget it: ringlane group delete-offsets {group} --topic {topic}"
+            ));
+        }
+    }
     let uncommitted = rows.iter().filter(|row| row.committed.is_none() && row.lag > Some(0));
     if uncommitted.clone().next().is_some() {
         lines.push(format!(
@@ -99,7 +115,10 @@ pub fn lines(group: &str, rows: &[Progress], blockers: &Blockers) -> Vec<String>
 fn transaction(blocker: &Blocker) -> String {
     let Blocker { producer_id, transactional_id, user, host, client_id } = blocker;
     let Some(id) = transactional_id else {
-        return format!("an open transaction of the producer id {producer_id}");
+        return match producer_id {
+            -1 => "an open transaction".to_owned(),
+            id => format!("an open transaction of the producer id {id}"),
+        };
     };
     match (user, host, client_id) {
         (Some(user), Some(host), Some(client_id)) => {

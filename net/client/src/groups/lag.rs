@@ -45,7 +45,8 @@ pub struct Explanation {
     pub lost_records: i64,
     /// How long a running group has not moved past a record that it could read.
     pub stuck_ms: Option<i64>,
-    /// The producer whose open transaction begins at the first unread record.
+    /// The producer whose open transaction begins at the first unread record. It is -1 unless the
+    /// caller may read the topic or describe the cluster.
     pub blocking_producer_id: Option<i64>,
 }
 
@@ -71,4 +72,6 @@ pub struct Unread {
     pub age_ms: i64,
     /// The producer whose open transaction begins with that record.
     pub open_producer_id: Option<i64>,
+    /// The time since a transaction was last seen to hold a group back.
+    pub unblocked_ms: Option<i64>,
 }

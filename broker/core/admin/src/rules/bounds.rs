@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use ringlane_client::rules::{PARTITIONS, REPLICAS, Rule, TOTAL_BYTES, TOTAL_PARTITIONS};
+use ringlane_client::rules::{PARTITIONS, REPLICAS, Rule, TOTAL_BYTES, TOTAL_PARTITIONS, amount};
 use ringlane_config::{BrokerConfig, TopicConfig, Type};
 use ringlane_controller::topic_name;
 use ringlane_properties::did_you_mean;
@@ -128,31 +128,32 @@ impl Bounds<'_> {
         let of = |text: &str| number(subject, text);
         let (min, max, allowed) =
             (rule.min.get(subject), rule.max.get(subject), rule.allow.get(subject));
-        let limits_retention = max.into_iter().chain(allowed.into_iter().flatten());
-        let limits_retention = limits_retention.map(|it| of(it)).reduce(f64::max);
-        let escape = |topic: &Resolved| {
-            self.escape(subject, topic).filter(|_| limits_retention.is_some_and(f64::is_finite))
-        };
-        let value = |topic: &Resolved| match escape(topic) {
-            Some(_) => "-1".to_owned(),
-            None => topic.value(subject),
-        };
-        let (old, new) = (before.map(value), value(after));
+        let (old, new) = (before.map(|topic| topic.value(subject)), after.value(subject));
         let is_new = |is_worse: fn(&f64, &f64) -> bool| {
             old.as_ref().is_none_or(|old| is_worse(&of(&new), &of(old)))
         };
-        let bound = match (min, max, allowed) {
-            (Some(min), ..) if of(&new) < of(min) && is_new(f64::lt) => format!(">={min}"),
-            (_, Some(max), _) if of(&new) > of(max) && is_new(f64::gt) => format!("<={max}"),
-            (.., Some(all)) if !all.contains(&new) && old.as_ref() != Some(&new) => {
-                format!("={}", all.join(" or "))
-            }
-            _ => return None,
+        let upper = || match allowed {
+            Some(all) => Some(format!("={}", all.join(" or "))),
+            None => Some(format!("<={}", amount(subject, max?))),
         };
-        let found = escape(after).unwrap_or_else(|| match new.as_str() {
+        let found = match new.as_str() {
             "-1" if of(&new).is_infinite() => format!("{subject}=-1 (no limit)"),
             _ => format!("{subject}={new}"),
-        });
+        };
+        let (found, bound) = match (min, max, allowed) {
+            (Some(min), ..) if of(&new) < of(min) && is_new(f64::lt) => {
+                (found, format!(">={}", amount(subject, min)))
+            }
+            (_, Some(max), _) if of(&new) > of(max) && is_new(f64::gt) => (found, upper()?),
+            (.., Some(all)) if !all.contains(&new) && old.as_ref() != Some(&new) => {
+                (found, upper()?)
+            }
+            _ => {
+                let mut limits = max.into_iter().chain(allowed.into_iter().flatten());
+                let is_limited = limits.all(|limit| of(limit).is_finite());
+                (self.escape(subject, before, after).filter(|_| is_limited)?, upper()?)
+            }
+        };
         Some(format!("{found} breaks {subject}{bound} in {}", name_of(&rule.prefix)))
     }
 
@@ -163,28 +164,30 @@ impl Bounds<'_> {
         before: Option<&Resolved>,
         after: &Resolved,
     ) -> Option<String> {
-        let budget = rule.budget(TOTAL_BYTES)?;
-        let lack = |topic: &Resolved| match reserved_bytes(&topic.config) {
-            Some(_) => self.escape("retention.bytes", topic),
-            None => Some("retention.bytes=-1 (no limit)".to_owned()),
+        let budget = amount(TOTAL_BYTES, rule.max.get(TOTAL_BYTES)?);
+        // An older topic may keep what it has, but not for further replicas.
+        let before = before.filter(|it| it.shape.replicas >= after.shape.replicas);
+        let is_limited = |topic: &Resolved| reserved_bytes(&topic.config).is_some();
+        let found = match !is_limited(after) && before.is_none_or(is_limited) {
+            true => "retention.bytes=-1 (no limit; set one)".to_owned(),
+            false => self.escape("retention.bytes", before, after)?,
         };
-        if before.is_some_and(|it| lack(it).is_some() && it.shape.replicas >= after.shape.replicas)
-        {
-            return None;
-        }
-        Some(format!(
-            "{} breaks {TOTAL_BYTES}<={budget} in {}",
-            lack(after)?,
-            name_of(&rule.prefix)
-        ))
+        Some(format!("{found} breaks {TOTAL_BYTES}<={budget} in {}", name_of(&rule.prefix)))
     }
 
-    /// Describes a setting that makes the limit `subject` of retention void. One that a rule bounds
-    /// does not count, because the rule's author has decided about it.
-    fn escape(&self, subject: &str, topic: &Resolved) -> Option<String> {
-        let is_bounded =
-            |key: &&str| self.rules.iter().any(|it| it.subjects().any(|own| own == *key));
-        let key = topic.escapes(subject, self.defaults).into_iter().find(|key| !is_bounded(key))?;
-        Some(format!("{key}={}, which keeps records beyond {subject},", topic.value(key)))
+    /// Describes a setting that keeps records beyond the limit `subject` of retention, for longer
+    /// than `before`. One that a rule bounds does not count, because the rule's author has decided
+    /// about it.
+    fn escape(&self, subject: &str, before: Option<&Resolved>, after: &Resolved) -> Option<String> {
+        let is_bounded = |key| self.rules.iter().any(|it| it.subjects().any(|own| own == key));
+        let is_old = |key| {
+            before.is_some_and(|before| {
+                before.escapes(subject, self.defaults).contains(&key)
+                    && number(key, &after.value(key)) <= number(key, &before.value(key))
+            })
+        };
+        let mut keys = after.escapes(subject, self.defaults).into_iter();
+        let key = keys.find(|key| !is_bounded(*key) && !is_old(*key))?;
+        Some(format!("{key}={}, which keeps records beyond {subject},", after.value(key)))
     }
 }

@@ -1,13 +1,16 @@
 //! Holds the items of a command to the rules, and counts what the topics of a prefix reserve.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use ringlane_client::rules::{PlannedTopic, Reservation, Rule, TOTAL_BYTES, TOTAL_PARTITIONS};
+use ringlane_client::rules::{
+    PlannedTopic, Reservation, Rule, TOTAL_BYTES, TOTAL_PARTITIONS, amount,
+};
 use ringlane_config::{BrokerConfig, TopicConfig};
 use ringlane_controller::{
     ClusterImage, Command, CommandError, ConfigAlteration, ConfigChange, ConfigResource,
     ItemErrors, NewPartitions, NewTopic, Reassignment, RecordChange, Topic, default_factor,
 };
+use ringlane_properties::rounded::size;
 use ringlane_wire::ErrorCode;
 
 use super::bounds::{Bounds, name_of, normalized};
@@ -40,7 +43,8 @@ pub struct Screened {
     pub command: Command,
     /// Why each of those was taken out.
     pub errors: ItemErrors,
-    /// They fail if another command has drawn on the same budgets since.
+    /// They fail if another command has drawn on the same budgets, or changed a topic of the same
+    /// rule, since.
     pub guards: Vec<RecordChange>,
 }
 
@@ -54,6 +58,8 @@ pub struct Screen<'a> {
     rules: BTreeMap<String, Rule>,
     /// By prefix: the use of the budgets that were looked at, with the items that have passed.
     used: BTreeMap<String, Reservation>,
+    /// The prefixes under which no other command may pass between this check and its effect.
+    guarded: BTreeSet<String>,
 }
 
 impl<'a> Screen<'a> {
@@ -66,7 +72,15 @@ impl<'a> Screen<'a> {
         let defaults = TopicConfig::defaults(settings);
         let all = super::all(image).into_iter().chain(planned);
         let rules = all.map(|rule| (rule.prefix.clone(), normalized(rule, &defaults))).collect();
-        Self { image, settings, defaults, is_exempt, rules, used: BTreeMap::new() }
+        Self {
+            image,
+            settings,
+            defaults,
+            is_exempt,
+            rules,
+            used: BTreeMap::new(),
+            guarded: BTreeSet::new(),
+        }
     }
 
     /// Takes out of `command` what breaks a rule. No item of a topic with a rule stays unchecked,
@@ -81,7 +95,7 @@ impl<'a> Screen<'a> {
             }
             _ => ItemErrors::default(),
         };
-        let guards = self.used.keys().filter_map(|it| super::guard(self.image, it)).collect();
+        let guards = self.guarded.iter().filter_map(|it| super::guard(self.image, it)).collect();
         Screened { command, errors, guards }
     }
 
@@ -214,17 +228,23 @@ impl<'a> Screen<'a> {
         let old = before.as_ref().map_or((0, Some(0)), |it| (it.shape.partitions, bytes(it)));
         let more_partitions = after.shape.partitions.saturating_sub(old.0);
         let more_bytes = bytes(&after).unwrap_or(0).saturating_sub(old.1.unwrap_or(0));
-        let mut charged = Vec::new();
-        for rule in &bounds.rules {
-            if rule.budget(TOTAL_PARTITIONS).or(rule.budget(TOTAL_BYTES)).is_none() {
-                continue;
-            }
+        let is_charged = |rule: &&&Rule| {
+            more_partitions > 0 && rule.budget(TOTAL_PARTITIONS).is_some()
+                || more_bytes > 0 && rule.budget(TOTAL_BYTES).is_some()
+        };
+        // Counting a prefix's topics takes time, which a refused item should not cost.
+        let (is_due, mut charged) = (broken.is_empty(), Vec::new());
+        for rule in bounds.rules.iter().filter(is_charged).filter(|_| is_due) {
             let known = self.used.get(&rule.prefix).cloned();
             let used = known.unwrap_or_else(|| self.reservation(&rule.prefix));
             broken.extend(excess(rule, TOTAL_PARTITIONS, used.partitions, more_partitions));
-            // A first limit is an improvement, however high it is.
-            broken.extend(old.1.and_then(|_| excess(rule, TOTAL_BYTES, used.bytes, more_bytes)));
+            broken.extend(excess(rule, TOTAL_BYTES, used.bytes, more_bytes));
             charged.push((rule.prefix.clone(), used));
+        }
+        // Two changes of one topic may break a bound together, although each keeps it.
+        let own = before.and_then(|_| Some(bounds.rules.first()?.prefix.clone()));
+        if broken.is_empty() {
+            self.guarded.extend(charged.iter().map(|(prefix, _)| prefix.clone()).chain(own));
         }
         for (prefix, mut used) in charged {
             if broken.is_empty() {
@@ -272,8 +292,10 @@ fn unknown() -> CommandError {
 
 fn excess(rule: &Rule, subject: &str, used: u64, more: u64) -> Option<String> {
     let budget = rule.budget(subject).filter(|it| more > 0 && used.saturating_add(more) > *it)?;
-    let (unit, rule) = (subject.trim_start_matches("total."), name_of(&rule.prefix));
-    Some(format!(
-        "{more} {unit} beside the {used} that are taken break {subject}<={budget} in {rule}"
-    ))
+    let (more, used) = match subject {
+        TOTAL_BYTES => (size(more), size(used)),
+        _ => (format!("{more} partitions"), used.to_string()),
+    };
+    let (budget, rule) = (amount(subject, &budget.to_string()), name_of(&rule.prefix));
+    Some(format!("{more} beside the {used} that are taken break {subject}<={budget} in {rule}"))
 }

@@ -43,8 +43,10 @@ pub(super) fn factor_of(partition: &Partition) -> u64 {
     (partition.replicas.len() - partition.removing.len()) as u64
 }
 
+/// A reassignment can be cancelled, so what it removes counts until it is complete.
 pub(super) fn replica_count(topic: &Topic) -> u64 {
-    topic.partitions.iter().map(factor_of).sum()
+    let count = |it: &Partition| it.replicas.len() - it.adding.len().min(it.removing.len());
+    topic.partitions.iter().map(count).sum::<usize>() as u64
 }
 
 /// A [`Shape`] with the brokers' defaults put in.
@@ -83,6 +85,8 @@ impl<'a> Resolved<'a> {
         let all = [
             ("cleanup.policy", !config.cleanup_policy.delete),
             ("file.delete.delay.ms", config.file_delete_delay_ms > defaults.file_delete_delay_ms),
+            // Retention deletes only whole segments.
+            ("segment.ms", is_time && config.segment_ms > defaults.segment_ms),
             // Retention counts from a record's timestamp if that is in the future.
             (
                 "message.timestamp.after.max.ms",

@@ -167,6 +167,7 @@ fn a_bound_holds_for_the_value_that_takes_effect() {
     for setting in [
         "cleanup.policy=compact",
         "file.delete.delay.ms=9999999",
+        "segment.ms=9999999999",
         "message.timestamp.after.max.ms=9999999999",
     ] {
         cluster.refuses(alter("x", setting), "which keeps records beyond retention.ms");
@@ -199,7 +200,10 @@ fn budgets_count_every_topic_and_each_item_of_a_command() {
     cluster.set("", "total.partitions<=7");
     cluster.set("a.", "total.partitions<=100 total.bytes<=1200");
     let small = "retention.bytes=80 segment.bytes=20";
-    cluster.refuses(create("a.x", (1, 1), ""), "retention.bytes=-1 (no limit) breaks total.bytes");
+    cluster.refuses(
+        create("a.x", (1, 1), ""),
+        "retention.bytes=-1 (no limit; set one) breaks total.bytes",
+    );
     cluster.refuses(
         create("a.x", (1, 1), &format!("{small} cleanup.policy=compact")),
         "cleanup.policy",
@@ -207,7 +211,7 @@ fn budgets_count_every_topic_and_each_item_of_a_command() {
     let three = ["a.x", "a.y", "a.z"].map(|name| topic(name, (2, 3), small));
     let errors = cluster.submit(cluster.screen().command(Command::CreateTopics(three.into())));
     assert!(
-        errors[..2] == ["", ""] && errors[2].contains("600 bytes beside the 1200"),
+        errors[..2] == ["", ""] && errors[2].contains("600 B beside the 1.2 KiB"),
         "{errors:?}"
     );
     for more in [grow("a.x", 3), alter("a.x", "retention.bytes=81"), alter("a.x", "segment.bytes=")]
@@ -238,6 +242,31 @@ fn two_brokers_cannot_both_take_the_rest_of_a_budget() {
     assert_eq!(cluster.submit(first), [""]);
     assert_eq!(cluster.submit(second), ["Refused(InvalidUpdateVersion)"]);
     assert_eq!(cluster.0.partition_count(), 2);
+}
+
+#[test]
+fn two_changes_of_a_topic_cannot_break_a_bound_together() {
+    let mut cluster = Cluster::new();
+    cluster.set("", "segment.bytes>=2000000");
+    cluster.accepts(create("x", (1, 1), "internal.segment.bytes=2000000"));
+    let [first, second] = ["segment.bytes=1048576", "internal.segment.bytes="]
+        .map(|change| cluster.screen().command(alter("x", change)));
+    assert_eq!(cluster.submit(first), [""]);
+    assert_eq!(cluster.submit(second), ["Refused(InvalidUpdateVersion)"]);
+}
+
+#[test]
+fn an_older_topic_gains_nothing_from_what_it_may_keep() {
+    let mut cluster = Cluster::new();
+    cluster.accepts(create("late", (1, 1), "retention.bytes=9 file.delete.delay.ms=99999"));
+    cluster.accepts(create("endless", (1, 1), ""));
+    cluster.set("", "retention.ms<=604800000 total.bytes<=9000000000");
+    for change in ["retention.ms=-1", "retention.bytes=-1", "file.delete.delay.ms=100000"] {
+        cluster.refuses(alter("late", change), change);
+    }
+    cluster.accepts(alter("late", "file.delete.delay.ms=99998"));
+    cluster.refuses(alter("endless", "retention.bytes=9223372036854775807"), "total.bytes");
+    cluster.accepts(alter("endless", "retention.bytes=1000"));
 }
 
 #[test]

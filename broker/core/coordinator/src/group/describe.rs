@@ -107,10 +107,10 @@ impl Groups {
         Some(GroupSummary::new(id, &entry.group))
     }
 
-    /// Returns where a group is in the partitions that it reads, and whether it has members.
-    pub fn positions(&self, group_id: &str) -> (Vec<Position>, bool) {
+    /// Returns where a group is in the partitions that it reads.
+    pub fn positions(&self, group_id: &str) -> Vec<Position> {
         let Some(Entry { group, offsets, .. }) = self.entries.get(group_id) else {
-            return (Vec::new(), false);
+            return Vec::new();
         };
         // Consumers that assign partitions themselves never join, and may read only some.
         let has_subscribed = group.classic().is_none_or(|it| it.uses_consumer_protocol());
@@ -118,7 +118,12 @@ impl Groups {
             true => has_subscribed && has_commit,
             false => group.consumes(topic),
         };
-        (offsets.positions(&*self.metadata, reads_all), !group.is_empty())
+        let mut all = offsets.positions(&*self.metadata, reads_all);
+        for of_topic in all.chunk_by_mut(|one, other| one.topic == other.topic) {
+            let has_reader = !group.is_empty() && group.consumes(&of_topic[0].topic);
+            of_topic.iter_mut().for_each(|position| position.has_reader = has_reader);
+        }
+        all
     }
 
     /// Returns the number of groups, which `groups_max` limits.

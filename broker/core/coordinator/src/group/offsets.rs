@@ -97,6 +97,8 @@ pub struct Position {
     pub offset: Option<i64>,
     /// The time of the last commit, and of the first with that offset.
     pub times_ms: Option<(i64, i64)>,
+    /// Whether a member subscribes to the topic.
+    pub has_reader: bool,
 }
 
 /// From when the retention of an offset counts. Times are milliseconds since the Unix epoch.
@@ -286,6 +288,7 @@ impl Offsets {
                     partition,
                     offset: self.committed(name, partition, metadata).map(|it| it.offset),
                     times_ms: stored.map(|it| (it.committed.commit_timestamp_ms, it.moved_ms)),
+                    has_reader: false,
                 }
             }));
         }

@@ -140,7 +140,9 @@ impl Requested {
             let batch = BatchView::parse(&request.frame[partition.records.clone()]);
             batch.is_ok_and(|batch| batch.is_transactional())
         };
-        if !request.shard.authorizer.is_enabled() || !self.partitions.iter().any(is_transactional) {
+        // Without an authorizer, the id is only noted for `connection list`.
+        let is_needed = request.shard.authorizer.is_enabled() || head.transactional_id.is_some();
+        if !is_needed || !self.partitions.iter().any(is_transactional) {
             return Ok(());
         }
         let id = head.transactional_id.ok_or(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED)?;

@@ -1,6 +1,6 @@
 //! The rules for topics as `TopicRule` resources, which are Ringlane's own kind.
 
-use ringlane_client::rules::{CheckTopics, ListRules, PlannedTopic, Rule};
+use ringlane_client::rules::{ListRules, PlannedTopic, Rule};
 use ringlane_client::{Client, Error, manage};
 use ringlane_command::failure::Failure;
 use ringlane_properties::in_unit_of_setting;
@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::field::Field;
 use super::step::{Step, TopicChange};
+use crate::topic::validate;
 
 pub(super) const KIND: &str = "TopicRule";
 pub(super) const API_VERSION: &str = "ringlane/v1";
@@ -59,11 +60,7 @@ pub(super) async fn list(client: &Client) -> Result<Vec<Rule>, Error> {
 pub(super) async fn check(client: &Client, steps: &[Step]) -> Result<(), Error> {
     let rules = Vec::from_iter(steps.iter().filter_map(Step::rule).cloned());
     for topics in Vec::from_iter(steps.iter().filter_map(planned)).chunks(TOPICS_AT_ONCE) {
-        let call = CheckTopics { rules: rules.clone(), topics: topics.to_vec() };
-        match manage::call(client, &call).await {
-            Err(error) if error.is_unsupported() => break,
-            checked => checked?,
-        }
+        validate::by_rules(client, rules.clone(), topics.to_vec()).await?;
     }
     Ok(())
 }

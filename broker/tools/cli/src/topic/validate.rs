@@ -2,7 +2,8 @@
 //! all or none.
 
 use ringlane_client::route::{self, Target};
-use ringlane_client::{Client, Error, NewTopic};
+use ringlane_client::rules::{CheckTopics, PlannedTopic, Rule};
+use ringlane_client::{Client, Error, NewTopic, manage};
 use ringlane_wire::messages::create_partitions::CreatePartitionsTopic;
 use ringlane_wire::messages::create_topics::{CreatableTopic, CreatableTopicConfig};
 use ringlane_wire::messages::incremental_alter_configs::{AlterConfigsResource, AlterableConfig};
@@ -68,4 +69,16 @@ pub(crate) async fn creation(client: &Client, topic: &NewTopic) -> Result<(), Er
         results.iter().try_for_each(|it| frame.check(it.error_code, it.name, it.error_message))
     });
     checked.await
+}
+
+/// Checks `topics` together. `rules` replace the stored ones of their prefixes. Kafka has no rules.
+pub(crate) async fn by_rules(
+    client: &Client,
+    rules: Vec<Rule>,
+    topics: Vec<PlannedTopic>,
+) -> Result<(), Error> {
+    match manage::call(client, &CheckTopics { rules, topics }).await {
+        Err(error) if error.is_unsupported() => Ok(()),
+        checked => checked,
+    }
 }

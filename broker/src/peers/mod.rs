@@ -9,7 +9,9 @@
 //! | probe (`watch.rs`, `voters.rs`) | none: the open connection shows that the process lives |
 //! | witness (`witness.rs`) | a broker's id; the response says whether it is down, or fenced |
 //!
-//! `docs/internals/network.md` has the formats and the timeouts.
+//! Integers are big-endian, and every frame begins with its length (u32). `hello.rs` has the
+//! handshake. A dialing controller names neither node nor cluster there, because controllers check
+//! the cluster id in every message. `docs/internals/request-path.md` has the design.
 
 mod authorization;
 mod callback;

@@ -1,6 +1,11 @@
 //! Compares this host's clock with those of a few other brokers. A leader's log start spreads to
 //! all replicas, so one clock that is far ahead would otherwise delete records everywhere.
 
+// Until its clock has agreed with the others, a broker compacts nothing and expires nothing by age.
+// One that most others contradict stamps offsets, markers and `LogAppendTime` with their time. One
+// that reaches no other goes on after ten minutes, unless a majority has contradicted its clock and
+// the clock was not set since.
+
 use std::future::ready;
 use std::rc::Rc;
 use std::time::Duration;

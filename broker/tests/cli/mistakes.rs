@@ -1,4 +1,4 @@
-//! What a mistake leaves behind, and the procedures of docs/mistakes.md, as that page prints them.
+//! What a mistake leaves behind, and the procedures of docs/backup.md, as that page prints them.
 
 use std::path::Path;
 use std::process::Command;
@@ -36,7 +36,7 @@ fn records(broker: &Broker, topic: &str) -> Vec<String> {
 
 /// Runs the commands under a heading, with `directory` in the place of `name`.
 fn follow(broker: &Broker, heading: &str, (name, directory): (&str, &Path)) {
-    let page = include_str!("../../../docs/mistakes.md");
+    let page = include_str!("../../../docs/backup.md");
     let section = page.split("\n## ").find(|it| it.starts_with(heading)).expect("the heading");
     let blocks = section.split("```sh\n").skip(1).filter_map(|it| it.split("```").next());
     let script = blocks.collect::<String>().replace(&format!(" {name} "), " \"$DATA\" ");

@@ -2,6 +2,15 @@
 //! all others. The replicas on that disk are reported as faulty, and requests stop waiting for
 //! them, because they would hold up the other partitions on their connections.
 
+// These still wait for a hung disk, and so do the later requests on their connections:
+// - an append that has begun to open a segment, and a fetch of records that are not cached
+// - deleting a log there, or creating one before the hang is noticed. New logs on other disks wait
+//   behind that, and their partitions do not fail over
+// - on epoll, the shard's I/O on other disks, once all its I/O threads are blocked
+// - the whole shard, if it writes to a frozen file system before the hang is noticed, or when a
+//   topic's settings change
+// With `ringlane.durable=false`, a hang may go unnoticed until a checkpoint has hung for long.
+
 use std::future::ready;
 use std::path::Path;
 use std::rc::Rc;

@@ -1,11 +1,11 @@
-//! The table of docs/reference/tune.md says what the knobs say. `RINGLANE_UPDATE=1` writes it anew.
+//! The table of docs/hosts.md says what the knobs say. `RINGLANE_UPDATE=1` writes it anew.
 
 use std::fmt::Write;
 use std::fs;
 
 use ringlane_tuning::HOST_SETTINGS;
 
-const DOCUMENT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/tune.md");
+const DOCUMENT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/hosts.md");
 const BEGIN: &str = "<!-- knobs: begin -->\n";
 const END: &str = "<!-- knobs: end -->";
 
@@ -20,16 +20,16 @@ fn table() -> String {
 
 #[test]
 fn the_table_says_what_the_knobs_say() {
-    let document = fs::read_to_string(DOCUMENT).expect("docs/reference/tune.md is there");
+    let document = fs::read_to_string(DOCUMENT).expect("docs/hosts.md is there");
     let (before, rest) = document.split_once(BEGIN).expect("the table has a beginning");
     let (_, after) = rest.split_once(END).expect("and an end");
     let right = format!("{before}{BEGIN}\n{}\n{END}{after}", table());
     if std::env::var_os("RINGLANE_UPDATE").is_some() {
-        fs::write(DOCUMENT, &right).expect("docs/reference/tune.md is written");
+        fs::write(DOCUMENT, &right).expect("docs/hosts.md is written");
     } else {
         assert!(
             right == document,
-            "docs/reference/tune.md is not what the knobs say: RINGLANE_UPDATE=1 writes it"
+            "docs/hosts.md is not what the knobs say: RINGLANE_UPDATE=1 writes it"
         );
     }
 }

@@ -133,7 +133,7 @@ mod tests {
 
     #[test]
     fn the_manual_explains_each_use() {
-        let page = include_str!("../../../docs/memory.md");
+        let page = include_str!("../../../docs/hosts.md");
         for name in HOLDERS.iter().map(|holder| holder.name).chain([OTHER]) {
             assert!(page.contains(&format!("`{name}`")), "{name}");
         }

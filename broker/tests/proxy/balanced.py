@@ -89,9 +89,9 @@ class Balanced(RinglaneCluster):
 
     def manual_config(self) -> str:
         """The manual's configuration, with the addresses of this cluster."""
-        page = (ROOT / "docs/load-balancers.md").read_text()
+        page = (ROOT / "docs/production.md").read_text()
         found = re.search(r"```haproxy\n(.*?)```", page, re.DOTALL)
-        assert found, "docs/load-balancers.md has a configuration"
+        assert found, "docs/production.md has a configuration"
         text = found[1].replace("bind :9092", f"bind {self.front('CLIENT')}")
         for node in NODES:
             text = text.replace(f"10.0.0.{node}:9092", f"127.0.0.1:{self.port_of('CLIENT', node)}")

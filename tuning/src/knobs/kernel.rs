@@ -5,6 +5,17 @@ use ringlane_reactor::requirements;
 use crate::knob::{HostSetting, Row};
 use crate::machine::Machine;
 
+// What else depends on the release, and what the broker does without it:
+// - 4.7, RWF_DSYNC: the journal cannot be written.
+// - 4.14, RWF_NOWAIT, which overlayfs also lacks: workers do every read, and fetches copy records.
+// - 5.8, syncfs reports failed writebacks: checkpoints sync each file.
+// - 6.2 and updates of 6.1, zero-copy sends report whether they copied: ordinary sends are used.
+// - 6.5, cachestat: a fetch reads a few bytes of its range to learn whether that is cached.
+// - 6.15, IORING_ENTER_NO_IOWAIT: a sleeping shard counts as iowait. Any other way to sleep would
+//   add system calls to each wake-up.
+// - 6.18, an ioctl for ext4's features: a broker that is not root syncs a temporary file to detect
+//   fast_commit.
+// - 7.0, XFS updates timestamps without blocking: lazytime saves no kernel worker.
 pub(super) const SETTING: HostSetting = HostSetting {
     name: "kernel",
     title: "kernel version",

@@ -33,6 +33,13 @@ macro_rules! holders {
     };
 }
 
+// No pool limits the following, so the rule for sizing leaves room for them:
+// - Each shard decompresses up to 4 MiB at a time by itself.
+// - While the pool for requests is full, each connection can still hold 8 KiB of a request. With
+//   io_uring, one whose requests have been small can have 256 KiB read ahead.
+// - The validation of schemas and a share group's delays decompress one whole batch on each shard.
+// - A search by timestamp holds one whole record, or one block of snappy, on each shard.
+// - A producer that startup has loaded keeps about 50 bytes until a restart, even once it expires.
 holders! {
     "requests" "queued.max.request.bytes" |shard| shard.clients.memory.held_bytes() as u64;
     "write_buffers" "ringlane.log.buffer.bytes" |shard| of_logs(shard, |it| it.write_buffer_bytes);

@@ -10,7 +10,7 @@ from debezium import Postgres, start, start_connect
 from harness import ROOT, VENV, check, free_port, wait_until
 from lake import FOLDER, LIMIT_S, eventually
 
-GUIDE = (ROOT / "docs/reference/iceberg-json.md").read_text()
+GUIDE = (ROOT / "docs/reference/iceberg.md").read_text()
 ENVELOPE, FLAT, DOCUMENTS = re.findall(r"```sql\n(.*?);", GUIDE, re.DOTALL)
 REWRITE = {"transforms.flat.delete.tombstone.handling.mode": "rewrite"}
 NOT_DELETED = " " + re.search(r"`(and [^`]*__deleted[^`]*)`", GUIDE)[1]

@@ -114,7 +114,7 @@ def change_data_capture(source):
     postgres.run("alter table customers add column level int, alter id type bigint;"
                  + "".join(changes(draw, 300)) + INFINITIES.format(-2) + "update customers set level = 1 where id = -2;")
     expected = by_key(postgres.run("select row_to_json(customers) from customers").splitlines())
-    query = re.search(r"```sql\n(select \"after\".*?);", (ROOT / "docs/reference/iceberg-json.md").read_text(), re.DOTALL)[1]
+    query = re.search(r"```sql\n(select \"after\".*?);", (ROOT / "docs/reference/iceberg.md").read_text(), re.DOTALL)[1]
 
     def current():
         rows = source.catalog.query(f"set timezone = 'UTC'; select to_json(state) from ({query}) state")

@@ -47,7 +47,7 @@ def ringlane(*arguments: object) -> str:
 
 def recipe() -> list[str]:
     """The statements of the manual, with this run's addresses."""
-    section = (ROOT / "docs/warehouse.md").read_text().split("\n## ClickHouse\n")[1]
+    section = (ROOT / "docs/iceberg.md").read_text().split("\n## ClickHouse\n")[1]
     statements = re.search(r"```sql\n(.*?);\n```", section, re.DOTALL)[1]
     return statements.replace("BROKERS", bootstrap).replace("REGISTRY", registry).split(";")
 

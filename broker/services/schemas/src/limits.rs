@@ -1,4 +1,4 @@
-//! The limits that bound stack, memory and time. docs/reference/schemas.md lists them.
+//! The limits that bound stack, memory and time. An error names the one that was exceeded.
 //!
 //! The depths fit a 2 MiB stack in a debug build, which `tests::hostile` checks.
 

@@ -110,6 +110,10 @@ impl ShareStates {
                 let new = initialize(state.as_deref(), state_epoch, start_offset);
                 new.map(|new| self.replace(&key, Some(new)))
             }
+            // Kafka's DeleteShareGroupState carries no epoch. So the late request of a group
+            // coordinator that was frozen or cut off can remove the state that its successor has
+            // made for new members. Their fetches then fail with UNKNOWN_TOPIC_OR_PARTITION, until
+            // a reset, or until the next coordinator applies `share.auto.offset.reset` again.
             Operation::Delete => Ok(self.replace(&key, None)),
         };
         let change = if let Operation::Write(change) = &op { Some(change) } else { None };

@@ -11,7 +11,7 @@ use ringlane_config::{
 };
 
 const PROTOCOL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/protocol.md");
-const PERMISSIONS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/security/permissions.md");
+const PERMISSIONS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/security/authorization.md");
 const SETTINGS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/settings.md");
 
 fn apis(table: &[Api]) -> String {

@@ -224,8 +224,8 @@ pub(crate) async fn decide(
     shard.router.call(shard, CONTROLLER_SHARD, job).await
 }
 
-/// Proposes a command of the broker itself, and waits until it is in force on this broker. The rules
-/// for topics do not hold: a mirror or a restore that obeyed them would lose records.
+/// Proposes a command of the broker itself, and waits until it is in force on this broker. The
+/// rules for topics do not hold: a mirror or a restore that obeyed them would lose records.
 ///
 /// # Errors
 /// As [`decide`].

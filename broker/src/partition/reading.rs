@@ -585,4 +585,9 @@ impl Partition {
     pub(crate) fn size_bytes(&self) -> u64 {
         self.log.size_bytes()
     }
+
+    /// Returns about when the newest record was appended, unless the log is empty.
+    pub(crate) async fn last_append_ms(&self) -> Result<Option<i64>, ReadError> {
+        self.log.dating().last_append_ms().await
+    }
 }

@@ -74,8 +74,8 @@ fn apply_judges_the_topics_of_its_files_together_and_by_their_rules() {
             )
         });
         format!(
-            "apiVersion: ringlane/v1\nkind: TopicRule\nmetadata: {{name: ml}}\nspec:\n  prefix: ml.\n  \
-             max: {{total.partitions: {budget}, retention.ms: 7d}}\n  \
+            "apiVersion: ringlane/v1\nkind: TopicRule\nmetadata: {{name: ml}}\nspec:\n  \
+             prefix: ml.\n  max: {{total.partitions: {budget}, retention.ms: 7d}}\n  \
              allow: {{ringlane.durable: true}}\n{}",
             topics.concat()
         )

@@ -1,4 +1,4 @@
-//! Reads and changes the settings of topics, brokers, their loggers, and client metrics subscriptions.
+//! Reads and changes the settings of topics, brokers, loggers, and client metrics subscriptions.
 
 use std::collections::BTreeMap;
 

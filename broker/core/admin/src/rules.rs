@@ -1,8 +1,9 @@
 //! Rules for topics: how they are stored, and which of them hold for a topic.
 //!
 //! The broker that receives a request checks it, because only brokers know the defaults of
-//! settings. A budget depends on other topics, and a change on the topic's other
-//! settings, so such a command also raises the rule's revision, and the controller refuses it if another command has done that first.
+//! settings. A budget depends on other topics, and a change on the topic's other settings. So such
+//! a command also raises the rule's revision, and the controller refuses it if another command has
+//! done that first.
 
 mod bounds;
 mod screen;

@@ -19,7 +19,7 @@ use ringlane_controller::{
 use ringlane_wire::ErrorCode;
 use serde_json::{Value, json};
 
-use super::Failure;
+use super::preconditions::Failure;
 use crate::apis::admin::alter_replica_log_dirs::move_throttled;
 use crate::apis::{Request, errors};
 use crate::balancing::{self, health, survey};

@@ -5,7 +5,7 @@ use ringlane_client::clock::{ClockStatus, ConfirmClock, DescribeClock};
 use ringlane_wire::ErrorCode;
 use serde_json::json;
 
-use super::Failure;
+use super::preconditions::Failure;
 use crate::apis::Request;
 use crate::cluster::clock_steps;
 

@@ -12,7 +12,7 @@ use ringlane_client::open_connections::{
 use ringlane_wire::ErrorCode;
 use serde_json::json;
 
-use super::Failure;
+use super::preconditions::Failure;
 use crate::apis::{Peer, Request};
 use crate::shard::clients::activity::Activity;
 use crate::shard::{NODE_CLIENT_ID, Shard};

@@ -4,7 +4,7 @@ use ringlane_acl::{Operation, Resource};
 use ringlane_balancer::health::{Condition, DescribeCondition};
 use ringlane_client::health::{Claimant, DescribeClaimants, DescribeFaults, Fault};
 
-use super::Failure;
+use super::preconditions::Failure;
 use crate::apis::Request;
 use crate::balancing::health;
 use crate::cluster::clocks::{self, ReadClock};

@@ -7,7 +7,7 @@ use ringlane_admin::errors::with_message;
 use ringlane_client::groups::lag::{ExplainLag, FindUnread, PartitionLag, Unread};
 use ringlane_coordinator::group::{Effects, Groups, Position};
 
-use super::Failure;
+use super::preconditions::Failure;
 use crate::apis::{Request, groups};
 use crate::lag;
 

@@ -7,7 +7,7 @@ use ringlane_controller::{ClusterImage, RecordChange, RecordKind, RecordValue, T
 use ringlane_wire::ErrorCode;
 use serde_json::json;
 
-use super::{Failure, catch_up};
+use super::preconditions::{Failure, catch_up};
 use crate::apis::{Request, metadata_records};
 
 /// Keeps one Raft entry small.

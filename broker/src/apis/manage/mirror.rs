@@ -16,7 +16,7 @@ use ringlane_mirror::{
 use ringlane_wire::ErrorCode;
 use serde_json::json;
 
-use super::Failure;
+use super::preconditions::Failure;
 use crate::apis::scatter::look_up;
 use crate::apis::{Request, errors, topics};
 

@@ -10,6 +10,7 @@ mod load;
 mod managed;
 mod mirror;
 mod monitor;
+mod preconditions;
 mod registry;
 mod remote;
 pub(crate) mod rest;
@@ -19,18 +20,15 @@ mod usage;
 mod users;
 pub(crate) mod webhooks;
 
-use ringlane_acl::{Operation, Resource};
+use ringlane_acl::Operation;
 use ringlane_client::manage::Call;
 use ringlane_registry::WhoAmI;
 use ringlane_registry::log::{Append, BATCH_BYTES_MAX};
 use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::{ManageRequest, ManageResponse};
 
+use self::preconditions::{Failure, require};
 use crate::apis::{Handled, Request};
-use crate::cluster;
-
-/// The error code and the message for the operator.
-type Failure = (ErrorCode, String);
 
 /// Parsed JSON takes several times its size in memory.
 const BODY_BYTES_MAX: usize = 1 << 20;
@@ -142,28 +140,6 @@ pub(crate) async fn handle(request: Request) -> Handled {
 
 fn name_of<'a, C: Call, F>(_: &impl Fn(&'a Request, C) -> F) -> &'static str {
     C::NAME
-}
-
-fn require(request: &Request, operation: Operation) -> Result<(), Failure> {
-    request.require(operation, Resource::CLUSTER).map_err(|code| {
-        (code, format!("This request needs the {operation} permission on the cluster."))
-    })
-}
-
-/// Waits until this broker has applied every change that was acknowledged before the request.
-async fn catch_up(request: &Request) -> Result<(), Failure> {
-    let failure = |_| (ErrorCode::REQUEST_TIMED_OUT, "No active controller responded.".to_owned());
-    cluster::catch_up(&request.shard).await.map_err(failure)
-}
-
-/// Bounds the work for a list of prefixes, each of which costs a pass over its topics.
-fn distinct_prefixes(prefixes: &[String]) -> Result<(), Failure> {
-    const PREFIXES_MAX: usize = rules::RULES_MAX + 1;
-    if prefixes.len() <= PREFIXES_MAX && prefixes.is_sorted_by(|one, next| one < next) {
-        return Ok(());
-    }
-    let text = format!("A request may name {PREFIXES_MAX} prefixes, each once and in order.");
-    Err((ErrorCode::INVALID_REQUEST, text))
 }
 
 async fn run<'a, C: Call, F: Future<Output = Result<C::Response, Failure>>>(

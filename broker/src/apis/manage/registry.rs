@@ -3,7 +3,7 @@
 use ringlane_registry::log::{Append, Appended, Chunk, Read};
 use ringlane_wire::ErrorCode;
 
-use super::Failure;
+use super::preconditions::Failure;
 use crate::apis::Request;
 use crate::registry::leader;
 

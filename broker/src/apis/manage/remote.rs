@@ -14,7 +14,7 @@ use ringlane_remote::{Error, catalog};
 use ringlane_wire::{ErrorCode, Uuid};
 use serde_json::json;
 
-use super::Failure;
+use super::preconditions::Failure;
 use crate::apis::{Request, errors, topics};
 use crate::partition::PartitionKey;
 use crate::shard::Shard;

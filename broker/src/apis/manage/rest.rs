@@ -5,7 +5,7 @@ use std::rc::Rc;
 use ringlane_reactor::ShardId;
 use ringlane_rest::{Forwarded, Reply};
 
-use super::Failure;
+use super::preconditions::Failure;
 use crate::apis::Request;
 use crate::shard::Shard;
 

@@ -11,12 +11,9 @@ use ringlane_controller::{ClusterImage, MetadataLevel, RecordKind};
 use ringlane_wire::ErrorCode;
 use serde_json::json;
 
-use super::{Failure, catch_up, distinct_prefixes};
+use super::preconditions::{Failure, RULES_MAX, catch_up, distinct_prefixes, require};
 use crate::apis::{Request, errors, metadata_records};
 use crate::cluster::topic_rules::is_exempt;
-
-/// Every change of a topic with a rule reads them all.
-pub(super) const RULES_MAX: usize = 1000;
 
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -38,7 +35,6 @@ pub(super) async fn set(request: &Request, call: SetRule) -> Result<(), Failure>
 
 fn validate(request: &Request, rule: &Rule) -> Result<(), Failure> {
     rules::validate(rule, &request.shard.current_settings())
-        .map_err(|text| (ErrorCode::INVALID_CONFIG, text))
 }
 
 async fn store(request: &Request, call: &SetRule) -> Result<(), Failure> {
@@ -92,7 +88,7 @@ pub(super) async fn check(request: &Request, call: CheckTopics) -> Result<(), Fa
     let CheckTopics { rules, topics } = call;
     if !rules.is_empty() {
         // A planned budget would reveal the use of any prefix.
-        super::require(request, Operation::AlterConfigs)?;
+        require(request, Operation::AlterConfigs)?;
     }
     for rule in &rules {
         validate(request, rule)?;

@@ -4,7 +4,7 @@ use ringlane_client::share::calls::{
     Bounds, DueRank, Involvement, Isolate, LogBounds, ResolveStart,
 };
 
-use super::Failure;
+use super::preconditions::Failure;
 use crate::apis::Request;
 use crate::apis::share::log_bounds::on_broker;
 use crate::share::{isolation, priority, start};

@@ -14,7 +14,7 @@ use ringlane_client::usage::{
 use ringlane_reactor::Instant;
 use ringlane_sorted::SortedMap;
 
-use super::{Failure, distinct_prefixes};
+use super::preconditions::{Failure, distinct_prefixes};
 use crate::apis::Request;
 use crate::partition::Partition;
 use crate::shard::{CONTROLLER_SHARD, Shard};
@@ -49,7 +49,7 @@ async fn activity_on(shard: Rc<Shard>, ids: Arc<[TopicId]>) -> Vec<(TopicId, Act
     for id in ids.iter() {
         for partition in shard.partitions.of_topic(*id) {
             let last = match partition.leads() {
-                true => partition.log.dating().last_append_ms().await.ok(),
+                true => partition.last_append_ms().await.ok(),
                 false => None,
             };
             let ago = |at: Instant| reactor.now().saturating_since(at).as_millis() as i64;

@@ -9,7 +9,7 @@ use ringlane_sasl::scram::{Credential, Hash};
 use ringlane_wire::ErrorCode;
 use serde_json::json;
 
-use super::{Failure, catch_up};
+use super::preconditions::{Failure, catch_up};
 use crate::apis::{Request, metadata_records};
 use crate::security::endpoints;
 use crate::security::sasl::tokens;

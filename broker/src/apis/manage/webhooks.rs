@@ -16,7 +16,7 @@ use ringlane_rest::Endpoint;
 use ringlane_wire::ErrorCode;
 use serde_json::{Value, json};
 
-use super::{Failure, catch_up};
+use super::preconditions::{Failure, catch_up};
 use crate::apis::{Request, metadata_records};
 use crate::security::{Session, endpoints};
 use crate::shard::{CONTROLLER_SHARD, Shard};

@@ -96,7 +96,7 @@ pub struct Apply {
     connect: Connect,
 }
 
-/// Print the topics, users, ACLs, quotas and rules as files for `ringlane apply` or Strimzi's operators.
+/// Print the topics, users, ACLs, quotas and rules as files for `ringlane apply` or for Strimzi.
 ///
 /// Notes on standard error name what is left out, such as passwords, internal topics, logins with
 /// SCRAM-SHA-256, and the quotas of client ids, of addresses and of the default user.

@@ -68,8 +68,8 @@ pub fn lines(group: &str, rows: &[Progress], blockers: &Blockers) -> Vec<String>
             "  read the record: ringlane consume {topic} {place} --from {offset} -n 1"
         ));
         lines.push(format!(
-            "  skip it, with the group stopped: ringlane group reset {group} --topic {topic} {place} \
-             --to +1 --isolation-level read_committed"
+            "  skip it, with the group stopped: ringlane group reset {group} --topic {topic} \
+             {place} --to +1 --isolation-level read_committed"
         ));
     }
     for (id, blocker) in blockers {

@@ -1,7 +1,8 @@
 //! Teams that create, grow and delete topics under one budget, while an operator looks at lag,
 //! connections and growth.
 //!
-//! Invariant: no broker ever lists a topic that breaks the rule, or more partitions than its budget.
+//! Invariant: no broker ever lists a topic that breaks the rule, or more partitions than its
+//! budget.
 
 use ringlane_client::groups::lag::ExplainLag;
 use ringlane_client::open_connections::{CloseConnections, Filter, ListConnections};

@@ -6,8 +6,10 @@ use ringlane_client::rules::{PARTITIONS, REPLICAS, Rule, TOTAL_BYTES, TOTAL_PART
 use ringlane_config::{BrokerConfig, TopicConfig, Type};
 use ringlane_controller::topic_name;
 use ringlane_properties::did_you_mean;
+use ringlane_wire::ErrorCode;
 
 use super::shape::{Resolved, reserved_bytes};
+use crate::errors::Refused;
 
 const COUNTS: [&str; 2] = [REPLICAS, PARTITIONS];
 const BUDGETS: [&str; 2] = [TOTAL_PARTITIONS, TOTAL_BYTES];
@@ -18,13 +20,13 @@ const RULE_BYTES_MAX: usize = 8192;
 /// Checks a rule before it is stored.
 ///
 /// # Errors
-/// A sentence that says what to change.
-pub fn validate(rule: &Rule, settings: &BrokerConfig) -> Result<(), String> {
+/// INVALID_CONFIG, with a sentence that says what to change.
+pub fn validate(rule: &Rule, settings: &BrokerConfig) -> Result<(), Refused> {
     let prefix = &rule.prefix;
     if prefix.len() + rule.to_string().len() > RULE_BYTES_MAX {
-        return Err(format!("A rule may have at most {RULE_BYTES_MAX} bytes."));
+        return invalid(format!("A rule may have at most {RULE_BYTES_MAX} bytes."));
     } else if !["", ".", ".."].contains(&prefix.as_str()) && topic_name::validate(prefix).is_err() {
-        return Err(format!(
+        return invalid(format!(
             "No topic begins with {prefix:?}: a prefix has only letters, digits, '.', '_' and '-', \
              and no wildcard. The empty prefix covers all topics."
         ));
@@ -32,7 +34,7 @@ pub fn validate(rule: &Rule, settings: &BrokerConfig) -> Result<(), String> {
     rule.subjects().try_for_each(|subject| validate_subject(rule, subject, settings))
 }
 
-fn validate_subject(rule: &Rule, subject: &str, settings: &BrokerConfig) -> Result<(), String> {
+fn validate_subject(rule: &Rule, subject: &str, settings: &BrokerConfig) -> Result<(), Refused> {
     let setting = TopicConfig::SETTINGS.iter().find(|it| it.name == subject);
     let (min, max, allowed) =
         (rule.min.get(subject), rule.max.get(subject), rule.allow.get(subject));
@@ -41,30 +43,38 @@ fn validate_subject(rule: &Rule, subject: &str, settings: &BrokerConfig) -> Resu
         let hint =
             did_you_mean(subject, own().chain(TopicConfig::SETTINGS.iter().map(|it| it.name)));
         let own = Vec::from_iter(own()).join(", ");
-        return Err(format!("A rule bounds {own} or a topic setting, and not {subject}{hint}"));
+        return invalid(format!("A rule bounds {own} or a topic setting, and not {subject}{hint}"));
     } else if BUDGETS.contains(&subject) && (min.is_some() || allowed.is_some()) {
-        return Err(format!("{subject} is a budget, which has only a maximum."));
+        return invalid(format!("{subject} is a budget, which has only a maximum."));
     } else if allowed.is_some_and(|all| all.is_empty() || min.or(max).is_some()) {
-        return Err(format!("Give {subject} either allowed values, or a minimum and a maximum."));
+        return invalid(format!(
+            "Give {subject} either allowed values, or a minimum and a maximum."
+        ));
     }
     let is_number =
         setting.is_none_or(|it| matches!(it.kind, Type::Int | Type::Long | Type::Double));
     if !is_number && min.or(max).is_some() {
-        return Err(format!("{subject} is no number: list its allowed values instead."));
+        return invalid(format!("{subject} is no number: list its allowed values instead."));
     }
     for value in min.into_iter().chain(max).chain(allowed.into_iter().flatten()) {
         match setting {
-            Some(_) => TopicConfig::check(subject, value, settings)?,
+            Some(_) => TopicConfig::check(subject, value, settings).or_else(invalid)?,
             None if value.parse::<u64>().is_ok() => {}
-            None => return Err(format!("{subject} must be a whole number, and not {value:?}.")),
+            None => {
+                return invalid(format!("{subject} must be a whole number, and not {value:?}."));
+            }
         }
     }
     match min.zip(max) {
         Some((min, max)) if number(subject, min) > number(subject, max) => {
-            Err(format!("No topic could keep both {subject}>={min} and {subject}<={max}."))
+            invalid(format!("No topic could keep both {subject}>={min} and {subject}<={max}."))
         }
         _ => Ok(()),
     }
+}
+
+fn invalid(text: String) -> Result<(), Refused> {
+    Err((ErrorCode::INVALID_CONFIG, text))
 }
 
 /// Rewrites the allowed values as [`Resolved::value`] would, such as `TRUE` to `true`.

@@ -281,7 +281,7 @@ fn a_rule_that_would_not_do_what_it_says_is_refused() {
         ("", "retention.ms>=-1 retention.ms<=5", "both"),
         ("", "replicas=3 replicas>=2", "either"),
     ] {
-        let text = validate(&rule(prefix, bounds), &BrokerConfig::defaults()).unwrap_err();
+        let text = validate(&rule(prefix, bounds), &BrokerConfig::defaults()).unwrap_err().1;
         assert!(text.contains(words), "{text}");
     }
 }

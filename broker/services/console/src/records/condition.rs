@@ -20,9 +20,10 @@ const STEPS_MAX: usize = 32;
 /// Each reads the record again.
 const CONDITIONS_MAX: usize = 8;
 
-const SYNTAX: &str = "Write a field, one of = != < <= > >= ~, and a value, such as customer.id = 7, \
-                      items[*].name ~ rye, key = a or header.source = web. Join up to 8 conditions \
-                      with and. Put text in quotes if it has an operator or the word \"and\" or \"or\".";
+const SYNTAX: &str = "Write a field, one of = != < <= > >= ~, and a value, such as \
+                      customer.id = 7, items[*].name ~ rye, key = a or header.source = web. Join \
+                      up to 8 conditions with \"and\". Put text in quotes if it has an operator, \
+                      or the word \"and\" or \"or\".";
 
 /// Longer operators come first.
 const OPERATORS: [(&str, Operator); 8] = [

@@ -9,7 +9,8 @@ use crate::error::{Result, invalid};
 use crate::limits::{MAX_PAYLOAD_BYTES, Output, deeper};
 use crate::varint::{read_zigzag, take};
 
-/// Tells the branch of a union from the only field of a record, for [`crate::Schema::decode_logical`].
+/// Tells the branch of a union from the only field of a record, for
+/// [`crate::Schema::decode_logical`].
 pub const BRANCH_MARK: char = '\0';
 
 /// The logical type of each node, and which of them to apply.

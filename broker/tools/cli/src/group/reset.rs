@@ -24,11 +24,11 @@ enum Target {
     Skip(u32),
 }
 
-fn target(text: &str) -> Result<Target, String> {
+fn target(text: &str) -> Result<Target, Box<dyn std::error::Error + Send + Sync>> {
     match text.strip_prefix('+').map(str::parse) {
         Some(Ok(count @ 1..)) => Ok(Target::Skip(count)),
-        Some(_) => Err("expected the number of records to skip, as in +1".to_owned()),
-        None => position::parse(text).map(Target::Place),
+        Some(_) => Err("expected the number of records to skip, as in +1".into()),
+        None => Ok(Target::Place(position::parse(text)?)),
     }
 }
 

@@ -19,7 +19,9 @@ fn a_group_goes_on_where_it_was() {
     let group = json(&broker, &["group", "describe", "g"]);
     assert_eq!((&group["state"], &group["members"]), (&json!("Empty"), &json!([])));
     let partition = json!({
-        "topic": "t", "partition": 0, "committed": 4, "end": 4, "lag": 0, "member": null
+        "topic": "t", "partition": 0, "committed": 4, "end": 4, "lag": 0, "member": null,
+        "behind_ms": 0, "blocked_by": null, "lost_records": 0, "stuck_ms": null,
+        "commit_time_ms": group["partitions"][0]["commit_time_ms"].as_i64().expect("a time"),
     });
     assert_eq!(group["partitions"], json!([partition]));
     let listed = json!([{"group": "g", "state": "Empty", "protocol": "consumer"}]);

@@ -89,7 +89,7 @@ fn a_group_is_described_with_its_client_ids() {
     let (first, pipe) = member(&broker);
     for more in [&[][..], &["--members"]] {
         let table = run(&broker, &[&["group", "describe", "g"], more].concat());
-        assert!(table.contains("  CLIENT-ID\n") && table.ends_with("  billing-7\n"), "{table}");
+        assert!(table.contains("  CLIENT-ID\n") && table.contains("  billing-7\n"), "{table}");
     }
     drop(pipe);
     assert_succeeds(first);

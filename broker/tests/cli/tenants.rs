@@ -185,7 +185,7 @@ fn a_partition_without_a_commit_has_a_lag() {
     config.set("enable.auto.commit", "false").set("auto.offset.reset", "earliest");
     let consumer: BaseConsumer = config.create().expect("a consumer");
     consumer.subscribe(&["t"]).expect("a valid name");
-    consumer.poll(TIMEOUT).expect("a record").expect("no error");
+    wait_until("it has a record", || Some(consumer.poll(Duration::from_millis(100))?.is_ok()));
     let row = &object(&broker, "group describe g")["partitions"][1];
     assert!(row["lag"] == 2 && row["behind_ms"].as_i64() > Some(0), "{row}");
     assert!(run(&broker, "group describe g").contains("no member reads left"));

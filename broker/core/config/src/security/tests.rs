@@ -26,7 +26,7 @@ fn a_setting_that_cannot_be_honoured_stops_only_a_secured_node() {
         ("sasl.server.callback.handler.class=example.Ldap", "cannot load Java classes"),
         ("sasl.login.class=org.apache.kafka.common.security.Own", "cannot load Java classes"),
         ("security.providers=example.Provider", "cannot load Java security providers"),
-        ("create.topic.policy.class.name=example.Policy", "use ACLs"),
+        ("create.topic.policy.class.name=example.Policy", "ringlane rule"),
         ("jdk.certpath.disabledAlgorithms=SHA1", "to ringlane.ssl.disabled.algorithms"),
         ("ringlane.ssl.disabled.algorithm=SHA1", "write ringlane.ssl.disabled.algorithms"),
         ("ssl.client.auth=true", "none, requested, required"),

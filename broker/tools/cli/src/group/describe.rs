@@ -15,8 +15,8 @@ use serde_json::json;
 
 /// Show the state of groups, and the committed offset, lag and consumer of each partition.
 ///
-/// BEHIND is the age of the first record that is not committed, and LAST-COMMIT the time since the
-/// last commit. Lines below the table say where the group is stuck on a record, waits for a
+/// BEHIND is the age of the first record that is not committed, and COMMIT the time of the last
+/// commit. Lines below the table say where the group is stuck on a record, waits for a
 /// transaction, or has lost records unread.
 #[derive(Args, Clone)]
 pub(super) struct Describe {
@@ -131,7 +131,7 @@ fn partitions(group: &Group, rows: &[Progress], now_ms: i64) -> Table {
         "END",
         "LAG",
         "BEHIND",
-        "LAST-COMMIT",
+        "COMMIT",
         "HOST",
         "CLIENT-ID",
     ]);
@@ -139,7 +139,8 @@ fn partitions(group: &Group, rows: &[Progress], now_ms: i64) -> Table {
         let mut cells = vec![row.topic.clone(), row.partition.to_string()];
         cells.extend([row.committed, row.end, row.lag].map(or_dash));
         let commit_ms = row.explanation.commit_time_ms.map(|ms| now_ms.saturating_sub(ms).max(0));
-        cells.extend([row.explanation.behind_ms, commit_ms].map(|ms| or_dash(ms.map(duration))));
+        cells.push(or_dash(row.explanation.behind_ms.map(duration)));
+        cells.push(or_dash(commit_ms.map(|ms| duration(ms) + " ago")));
         cells.extend(match sole_member(group, row) {
             Some(member) => [&member.host, &member.client_id].map(|text| or_dash(Some(text))),
             None => ["-".to_owned(), or_dash(reader(group, row))],

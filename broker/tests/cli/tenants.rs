@@ -74,8 +74,8 @@ fn apply_judges_the_topics_of_its_files_together_and_by_their_rules() {
             )
         });
         format!(
-            "apiVersion: ringlane/v1\nkind: TopicRule\nmetadata: {{name: ml}}\nspec:\n  prefix: ml.\n  \
-             max: {{total.partitions: {budget}, retention.ms: 7d}}\n  \
+            "apiVersion: ringlane/v1\nkind: TopicRule\nmetadata: {{name: ml}}\nspec:\n  \
+             prefix: ml.\n  max: {{total.partitions: {budget}, retention.ms: 7d}}\n  \
              allow: {{ringlane.durable: true}}\n{}",
             topics.concat()
         )
@@ -185,7 +185,7 @@ fn a_partition_without_a_commit_has_a_lag() {
     config.set("enable.auto.commit", "false").set("auto.offset.reset", "earliest");
     let consumer: BaseConsumer = config.create().expect("a consumer");
     consumer.subscribe(&["t"]).expect("a valid name");
-    consumer.poll(TIMEOUT).expect("a record").expect("no error");
+    wait_until("it has a record", || Some(consumer.poll(Duration::from_millis(100))?.is_ok()));
     let row = &object(&broker, "group describe g")["partitions"][1];
     assert!(row["lag"] == 2 && row["behind_ms"].as_i64() > Some(0), "{row}");
     assert!(run(&broker, "group describe g").contains("no member reads left"));

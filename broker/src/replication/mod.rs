@@ -11,7 +11,7 @@
 //!
 //! A follower's shard has one connection to each core that leads some of its partitions. An idle
 //! partition costs nothing. What a follower does not take yet stays in the leader's log: a stream
-//! is bounded by a window (`docs/internals/flow-control.md`). Throttled replicas pause one by one.
+//! is bounded by a window (`docs/internals/replication.md`). Throttled replicas pause one by one.
 //! Any error ends the partition's subscription, and the next one compares the logs again. The
 //! subscriptions are state of the shard (`crate::shard::replication`).
 

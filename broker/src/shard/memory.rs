@@ -1,5 +1,5 @@
 //! Counts the bytes of requests and responses against `queued.max.request.bytes`, which is divided
-//! into five pools. docs/internals/memory.md has the order in which they are taken.
+//! into five pools. docs/internals/overload.md has the order in which they are taken.
 //!
 //! Bytes that exist are counted at once, even beyond a pool's capacity. Whoever is about to create
 //! more waits in the pool's queue. Work for a client that has left counts until it ends.

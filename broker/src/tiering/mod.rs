@@ -1,5 +1,5 @@
 //! Tiered storage (KIP-405): joins `ringlane-remote` to partitions, settings and the controller.
-//! `docs/internals/tiering.md` explains why nothing is lost.
+//! `docs/internals/services.md` explains why nothing is lost.
 
 mod admission;
 mod copies;

@@ -1,1 +1,1 @@
-"""Runs client libraries' own test suites against the broker: see docs/internals/client-suites.md."""
+"""Runs client libraries' own test suites against the broker: see docs/internals/testing.md."""

@@ -1,5 +1,5 @@
 //! The bytes of the journal. A group is a header, the list of the logs in the group before it, and
-//! entries. Pure functions; drawn in `docs/reference/formats.md`.
+//! entries. Pure functions; drawn in `docs/internals/formats.md`.
 //!
 //! No length is believed before its checksum, and no checksum without the place. A group names its
 //! journal, sequence, file and block. An entry names its group's sequence and its place in the

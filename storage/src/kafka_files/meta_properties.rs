@@ -10,7 +10,7 @@ use crate::error::StorageError;
 
 /// The version of `meta.properties` itself.
 const VERSION: u32 = 1;
-/// The version of the directory's layout (docs/reference/files.md). Raise it when older versions
+/// The version of the directory's layout (docs/internals/formats.md). Raise it when older versions
 /// cannot read the directory any more.
 pub(crate) const FORMAT: u32 = 1;
 const FORMAT_KEY: &str = "ringlane.format";

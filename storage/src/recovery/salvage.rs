@@ -1,6 +1,6 @@
 //! Salvage files keep the journal entries of a log that stays offline. The journals are written
 //! over, and no acknowledged record may go with that. Each such log has one file, in the folder of
-//! the journals; drawn in `docs/reference/formats.md`.
+//! the journals; drawn in `docs/internals/formats.md`.
 //!
 //! The log stays offline while its file says that entries are lost. Removing the file accepts the
 //! loss. Otherwise each start replays the file like a journal, and removes it once the log is open.

@@ -3,10 +3,12 @@
 use crate::{assert_none, tree};
 
 const LINE_CHARS_MAX: usize = 100;
-/// Words of a page in docs/, without the tables that tests write from the code. Aim at 2,000.
-const PAGE_WORDS_MAX: usize = 2_200;
-/// A list that grows with each decision, and whose numbers would interleave if it were split.
-const DECISIONS: &str = "docs/internals/decisions.md";
+/// Only totals have a cap. A cap for each page makes writers drop words instead of topics.
+const USER_PAGES_MAX: usize = 45;
+/// Without the tables that tests write from the code.
+const USER_WORDS_MAX: usize = 52_000;
+/// With those tables, and with the pages for contributors.
+const WORDS_MAX: usize = 95_000;
 const GENERATED: &str = "docs/benchmarks/";
 
 /// Lines outside tables that are too long, by number.
@@ -31,20 +33,30 @@ fn written_words(text: &str) -> usize {
 
 #[test]
 fn the_manual_stays_short() {
-    let mut problems = Vec::new();
+    let (mut problems, mut user_pages, mut user_words, mut words) = (Vec::new(), 0, 0, 0);
     for (path, text) in tree::texts().iter().filter(|(path, _)| path.ends_with(".md")) {
         if path.starts_with(GENERATED) {
             continue;
         }
-        let words = written_words(text);
-        if path.starts_with("docs/") && path != DECISIONS && words > PAGE_WORDS_MAX {
-            problems.push(format!("{path} has {words} words: shorten or split it"));
+        if let Some(page) = path.strip_prefix("docs/") {
+            words += text.split_whitespace().count();
+            if !page.starts_with("internals/") && page != "contributing.md" {
+                user_pages += 1;
+                user_words += written_words(text);
+            }
         }
         problems.extend(
             long_lines(text)
                 .iter()
                 .map(|line| format!("{path}:{line}: longer than {LINE_CHARS_MAX} characters")),
         );
+    }
+    for (what, count, max) in [
+        ("pages for users", user_pages, USER_PAGES_MAX),
+        ("words for users", user_words, USER_WORDS_MAX),
+        ("words in all", words, WORDS_MAX),
+    ] {
+        problems.extend((count > max).then(|| format!("docs/ has {count} {what}, over {max}")));
     }
     assert_none(problems);
 }

@@ -1,5 +1,5 @@
 //! A group of the journal, behind its checksums. The positions are those of
-//! `docs/reference/formats.md`.
+//! `docs/internals/formats.md`.
 
 use ringlane_storage::journal::{
     BLOCK_BYTES, ENTRY_HEADER_BYTES, GROUP_HEADER_BYTES, LISTED_LOG_BYTES, entry_bytes, parse_group,

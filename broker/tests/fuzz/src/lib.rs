@@ -1,5 +1,5 @@
 //! Fuzz targets for Ringlane's own parsers, as plain functions. `run` drives them with libFuzzer;
-//! see `docs/internals/sanitizer-and-fuzzing.md`.
+//! see `docs/internals/testing.md`.
 #![allow(clippy::disallowed_methods, reason = "openssl and keytool write seeds to real files")]
 
 mod batch;

@@ -1,4 +1,4 @@
-//! The objects in a bucket, without I/O. `docs/reference/formats.md` describes them.
+//! The objects in a bucket, without I/O. `docs/internals/formats.md` describes them.
 
 pub(crate) mod document;
 mod manifest;

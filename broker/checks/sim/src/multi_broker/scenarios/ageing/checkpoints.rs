@@ -1,4 +1,4 @@
-//! Accounts for every byte of a shard's checkpoint, by the layout in `docs/reference/formats.md`.
+//! Accounts for every byte of a shard's checkpoint, by the layout in `docs/internals/formats.md`.
 
 use bytes::Buf;
 

@@ -1,5 +1,5 @@
 //! The defaults and least values of settings beside those of Apache Kafka 4.4.0 (`LogConfig`, `AbstractKafkaConfig`). What
-//! differs stands in docs/reference/protocol.md.
+//! differs stands in docs/reference/settings.md.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
 //! Flow control by delay: how many bytes may be sent and not acknowledged.
 //!
 //! A window grows to what would be acknowledged within its target delay. It shrinks only when its
-//! own bytes keep a longer queue. `docs/internals/replication.md` gives the reasons for each rule.
+//! own bytes keep a longer queue. `docs/internals/replication.md` describes the design.
 
 use std::time::Duration;
 

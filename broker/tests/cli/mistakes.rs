@@ -71,6 +71,17 @@ fn a_deleted_topic_comes_back_after_a_restart_and_the_log_says_who_deleted_it() 
 }
 
 #[test]
+fn the_directory_above_a_data_directory_does_not_pass_for_an_intact_backup() {
+    let backup = Directory::new();
+    std::fs::create_dir(backup.path("node-1")).expect("a new directory");
+    std::fs::write(backup.path("node-1/meta.properties"), "version=1\n").expect("a new file");
+    let mut verify = Command::new(env!("CARGO_BIN_EXE_ringlane"));
+    let output = verify.args(["log", "verify"]).arg(backup.path("")).output().expect("a process");
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success() && said.contains("node-1; name that instead"), "{said}");
+}
+
+#[test]
 fn one_topic_comes_out_of_a_backup() {
     let broker = with_orders(&[]);
     // The restart writes what only the journal had.

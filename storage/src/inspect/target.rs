@@ -69,6 +69,14 @@ impl Target {
             .map(|entry| PartitionPath::of(&path.join(&entry.name)))
             .collect();
         let is_data = names.iter().any(|entry| entry.name == "meta.properties");
+        // A data directory named `node-1` would pass for an empty partition.
+        for entry in names.iter().filter(|entry| !is_data && (entry.is_dir || entry.is_link)) {
+            let inner = path.join(&entry.name);
+            if disk.metadata(&meta_properties::path(&inner)).await.is_ok() {
+                let inner = inner.display();
+                return foreign(&format!("holds the data directory {inner}; name that instead"));
+            }
+        }
         if partitions.is_empty() && !is_data {
             return foreign("is neither a data directory nor a partition directory");
         }

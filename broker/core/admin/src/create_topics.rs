@@ -253,12 +253,12 @@ async fn create(
     }
     let node = request.node;
     let settings = node.settings(&node.image());
-    let configs: Vec<_> = topic_requests
-        .iter()
-        .map(|topic_request| {
-            configs::topic_entries(&settings, node.config(), &topic_request.configs)
-        })
-        .collect();
+    let mut configs = Vec::with_capacity(topic_requests.len());
+    for topic_request in &topic_requests {
+        configs.push(configs::topic_entries(&settings, node.config(), &topic_request.configs));
+        // For thousands of topics, this takes most of a second.
+        node.reactor().yield_if_due().await;
+    }
     let Ok(Outcome::TopicsCreated(results)) = node.create_topics(topic_requests, mode).await else {
         let unavailable = |_| EntryResult::Refused(ErrorCode::REQUEST_TIMED_OUT, String::new());
         return configs.into_iter().map(unavailable).collect();

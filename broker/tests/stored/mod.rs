@@ -71,7 +71,8 @@ fn committed(broker: &Broker) -> Vec<String> {
         let topic = partition["topic"].as_str().expect("a name");
         format!("group readers {topic} {} {}", partition["partition"], partition["committed"])
     };
-    group["partitions"].as_array().expect("an array").iter().map(line).collect()
+    let partitions = group["partitions"].as_array().expect("an array").iter();
+    partitions.filter(|partition| !partition["committed"].is_null()).map(line).collect()
 }
 
 fn start(directory: Directory, shards: u32) -> Broker {

@@ -9,13 +9,15 @@ use ringlane_client::open_connections::{CloseConnections, Filter, ListConnection
 use ringlane_client::rules::{ListRules, PARTITIONS, Rule, SetRule, TOTAL_PARTITIONS};
 use ringlane_client::usage::{DescribeActivity, DescribeGrowth};
 use ringlane_reactor::Rng;
+use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::CreatePartitionsRequest;
 use ringlane_wire::messages::create_partitions::CreatePartitionsTopic;
 
 use super::Brokers;
 use super::balancing::call;
 use super::secured::Security;
-use crate::client::{Client, TopicSpec};
+use crate::client::{Client, Failure, TopicSpec};
+use crate::oracle::TopicState;
 use crate::workload::{Work, pause};
 
 pub(super) const PREFIX: &str = "tenant-";
@@ -34,14 +36,16 @@ pub(super) fn start(brokers: &mut Brokers, work: &Work, replicas: i16) {
     let mut rng = Rng::new(seed ^ 0x7465_6e61_6e74_0000);
     if rng.one_in(6) && Security::of_seed(seed).is_none() {
         for team in 0..3 {
-            let act = move |work, client, rng| run_team(work, client, rng, replicas);
+            let act = move |work, client, rng| run_team(work, client, rng, (team, replicas));
             work.spawn(brokers, format!("tenant-{team}"), Rng::new(rng.next_u64()), act);
         }
         work.spawn(brokers, "on-call".into(), rng, run_operator);
     }
 }
 
-async fn run_team(work: Work, mut client: Client, mut rng: Rng, replicas: i16) {
+async fn run_team(work: Work, mut client: Client, mut rng: Rng, (team, replicas): (u8, i16)) {
+    // The topics that it may have, each with the most partitions that it has asked for.
+    let (mut own, mut numbers) = (Vec::<(String, i32)>::new(), 0..);
     while !work.is_stopping() {
         pause(&client, &mut rng, 3_000).await;
         // A broker enforces a rule once it has it.
@@ -50,18 +54,32 @@ async fn run_team(work: Work, mut client: Client, mut rng: Rng, replicas: i16) {
             client.back_off().await;
             continue;
         }
-        let (name, count) =
-            (format!("{PREFIX}{}", rng.next_u64() % 5), 1 + (rng.next_u64() % 4) as i32);
-        match rng.next_u64() % 4 {
-            0 => _ = client.delete_topic(&name).await,
-            1 => {
-                let topics = vec![CreatePartitionsTopic { name: &name, count, assignments: None }];
+        match (rng.below(4), own.last_mut()) {
+            (0, Some((name, _))) => {
+                work.oracle.topic_is(name, TopicState::Deleting);
+                _ = client.delete_topic(name).await;
+                own.pop();
+            }
+            (1, Some((name, count))) => {
+                *count += 1;
+                work.oracle.widening(name, *count);
+                let topics = vec![CreatePartitionsTopic { name, count: *count, assignments: None }];
                 _ = client.ask(&CreatePartitionsRequest { topics, ..Default::default() }).await;
             }
             _ => {
-                _ = client
-                    .create_topic(&TopicSpec { replicas, ..TopicSpec::durable(&name, count) })
-                    .await
+                let name = format!("{PREFIX}{team}-{}", numbers.next().unwrap_or(0));
+                let count = 1 + rng.below(4) as i32;
+                work.oracle.creating(&name, count, true);
+                let spec = TopicSpec { replicas, ..TopicSpec::durable(&name, count) };
+                match client.create_topic(&spec).await {
+                    Err(Failure::Code(ErrorCode::POLICY_VIOLATION)) => {}
+                    result => {
+                        if result.is_ok() {
+                            work.oracle.topic_is(&name, TopicState::Created);
+                        }
+                        own.push((name, count));
+                    }
+                }
             }
         }
         partition_count(&mut client).await;

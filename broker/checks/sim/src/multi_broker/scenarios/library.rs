@@ -219,10 +219,11 @@ fn the_console_ends_a_tail_of_a_recreated_topic() {
     run(1, async |client, host| {
         let console = Browser::new(client.reactor(), format!("http://{host}:9480/api/"));
         let (_, page) = console.call("POST", "search?topic=orders", &json!({})).await;
-        let tail = json!({ "after": page["bounds"], "topic_id": page["topic_id"] });
-        assert_eq!(console.call("POST", "search?topic=orders", &tail).await.0, 200);
+        let tail = json!({ "after": page["bounds"] });
+        let path = format!("search?topic=orders&topic_id={}", page["topic_id"].as_str().unwrap());
+        assert_eq!(console.call("POST", &path, &tail).await.0, 200);
         recreate(client, 1).await;
-        let (status, body) = console.call("POST", "search?topic=orders", &tail).await;
+        let (status, body) = console.call("POST", &path, &tail).await;
         assert!(status == 400 && body.to_string().contains("created again"), "{status} {body}");
     });
 }

@@ -12,6 +12,7 @@ use crate::kafka_files::names::{
     parse_partition_directory, parse_stray_directory, partition_directory_name,
 };
 use crate::kafka_files::{meta_properties, partition_metadata};
+use crate::saved_copies::TRUNCATED_DIRECTORY;
 
 /// What a path leads to.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -97,15 +98,22 @@ fn is_brokers((topic, _): (&str, PartitionIndex)) -> bool {
     topic != "__cluster_metadata"
 }
 
+/// Returns the partition of `truncated/<topic>-<partition>/<copy>`.
+fn saved_from(copy: &Path) -> Option<(&str, PartitionIndex)> {
+    let log = copy.parent()?;
+    log.parent().filter(|it| it.ends_with(TRUNCATED_DIRECTORY))?;
+    parse_partition_directory(log.file_name()?.to_str()?)
+}
+
 impl PartitionPath {
     /// Returns the partition in `path`. A copy may have any name, which is then the topic's. For a
     /// path like "." the directory's own name counts.
     fn of(path: &Path) -> Self {
-        let resolved = path.file_name().is_none().then(|| path.canonicalize().ok()).flatten();
-        let name = resolved.as_deref().unwrap_or(path);
-        let name = name.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+        let whole = path.canonicalize().unwrap_or_else(|_| path.to_path_buf());
+        let name = if path.file_name().is_none() { whole.file_name() } else { path.file_name() };
+        let name = name.and_then(|name| name.to_str()).unwrap_or_default();
         let parsed = parse_partition_directory(name).or_else(|| parse_deleted_directory(name));
-        let parsed = parsed.or_else(|| parse_stray_directory(name));
+        let parsed = parsed.or_else(|| parse_stray_directory(name)).or_else(|| saved_from(&whole));
         let (topic, partition) = parsed.unwrap_or((name, PartitionIndex(0)));
         Self { topic: topic.to_string(), partition, path: path.to_path_buf() }
     }
@@ -197,5 +205,18 @@ pub async fn lock(disk: &Disk, dir: &Path) -> Result<Option<FileLock>, StorageEr
             Err(StorageError::InUse(directory))
         }
         Err(error) => Err(StorageError::io("lock", &path)(error)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_saved_file_belongs_to_the_partition_that_it_was_truncated_from() {
+        for path in ["data/truncated/orders-3/faulty.2/0.log", "data/orders-3/0.log"] {
+            let found = PartitionPath::around(Path::new(path));
+            assert_eq!((found.topic.as_str(), found.partition), ("orders", PartitionIndex(3)));
+        }
     }
 }

@@ -68,7 +68,7 @@ struct Init {
     #[arg(long, value_name = "DIR")]
     install_dir: Option<PathBuf>,
     /// Each node stores its data in DIR/node-N [default: node-N/data beside its settings, or
-    /// /var/lib/ringlane/data with --install-dir /etc/ringlane]
+    /// /var/lib/ringlane/data with --install-dir /etc/ringlane and one node on each host]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
     /// Print the paths and addresses as JSON.

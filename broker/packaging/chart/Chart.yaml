@@ -2,6 +2,6 @@ apiVersion: v2
 name: ringlane
 description: A broker for Apache Kafka clients
 type: application
-version: 0.9.0
-appVersion: 0.9.0
+version: 0.10.0
+appVersion: 0.10.0
 kubeVersion: ">=1.25.0-0"

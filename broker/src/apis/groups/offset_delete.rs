@@ -67,8 +67,8 @@ async fn delete(
     partitions: Vec<(String, i32)>,
 ) -> Result<Vec<ErrorCode>, ErrorCode> {
     let name = group_id.to_owned();
-    let answer = groups::ask(&request.shard, group_id, move |groups, token, _| {
-        groups.delete_offsets(token, &name, &partitions)
+    let answer = groups::ask(&request.shard, group_id, move |groups, token, now| {
+        groups.delete_offsets(token, &name, &partitions, now)
     });
     match answer.await? {
         Response::DeleteOffsets(_, Ok(outcomes)) => {

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use ringlane_acl::{Operation, Resource};
 use ringlane_batch::TopicId;
 use ringlane_controller::ClusterImage;
-use ringlane_coordinator::group::{Effects, Groups, Now};
+use ringlane_coordinator::group::{CreationTimes, Effects, Groups, Now};
 use ringlane_sorted::SortedMap;
 use ringlane_wire::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchResponse, OffsetFetchResponseGroup,
@@ -17,7 +17,7 @@ use ringlane_wire::{ErrorCode, Uuid};
 use super::resolved::{Mismatch, Resolved};
 use crate::apis::{Handled, Request, groups};
 use crate::cluster;
-use crate::shard::Shard;
+use crate::shard::{CONTROLLER_SHARD, Shard};
 
 /// The first version with an error for the group as a whole.
 const GROUP_ERROR_FROM: i16 = 2;
@@ -165,7 +165,8 @@ async fn fetch(
     require_stable: bool,
 ) -> Fetched {
     let (name, member_id) = (group_id.to_owned(), member_id.map(str::to_owned));
-    let question = Question { group_id: name, member_id, member_epoch, wanted, require_stable };
+    let question =
+        Question { group_id: name, member_id, member_epoch, wanted, require_stable, created: None };
     let (error_code, topics) = match ask(shard, question).await {
         Ok(topics) => (ErrorCode::NONE, topics),
         Err(error_code) => (error_code, Vec::new()),
@@ -180,12 +181,16 @@ struct Question {
     member_epoch: i32,
     wanted: Option<Vec<WantedTopic>>,
     require_stable: bool,
+    /// Looked up only if the group begins to read a topic.
+    created: Option<CreationTimes>,
 }
 
 enum Reply {
     Offsets(Result<Vec<StoredTopic>, ErrorCode>),
     /// The client names a partition that this broker may not have heard of yet.
     NeedsMetadata(Question),
+    /// The group begins to read these topics.
+    NeedsCreationTimes(Question, Vec<TopicId>),
 }
 
 async fn ask(shard: &Rc<Shard>, mut question: Question) -> Result<Vec<StoredTopic>, ErrorCode> {
@@ -199,13 +204,22 @@ async fn ask(shard: &Rc<Shard>, mut question: Question) -> Result<Vec<StoredTopi
         };
         question = match reply {
             Reply::Offsets(found) => return found,
-            Reply::NeedsMetadata(question) => question,
+            Reply::NeedsMetadata(question) => {
+                // Without an offset, a consumer would skip the first records of an added partition.
+                has_caught_up = Box::pin(cluster::catch_up_with_others(shard)).await;
+                if !has_caught_up {
+                    return Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
+                }
+                Question { created: None, ..question }
+            }
+            Reply::NeedsCreationTimes(question, topics) => {
+                let look = move |shard: &Rc<Shard>| {
+                    std::future::ready(shard.cluster.new_topics.among(&topics, shard.reactor.now()))
+                };
+                let created = shard.router.call(shard, CONTROLLER_SHARD, look).await;
+                Question { created: Some(created), ..question }
+            }
         };
-        // Without an offset, a consumer would skip the first records of an added partition.
-        has_caught_up = Box::pin(cluster::catch_up_with_others(shard)).await;
-        if !has_caught_up {
-            return Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
-        }
     }
 }
 
@@ -224,7 +238,11 @@ impl Question {
             return (Reply::NeedsMetadata(self), Effects::default());
         }
         let names = Vec::from_iter(allowed.map(|topic| topic.name.as_str()));
-        let effects = groups.note_fetch(id, &names, now);
+        let unread = groups.unread_topics(id, &names);
+        if self.created.is_none() && !unread.is_empty() {
+            return (Reply::NeedsCreationTimes(self, unread), Effects::default());
+        }
+        let effects = groups.note_fetch(id, &names, &self.created.unwrap_or_default(), now);
         let topics = match self.wanted {
             Some(wanted) => look_up(groups, id, wanted, self.require_stable),
             None => everything(groups, id, self.require_stable),

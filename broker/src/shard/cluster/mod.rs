@@ -6,6 +6,7 @@ pub(super) mod departed;
 pub(super) mod elections;
 pub(super) mod isolation;
 pub(super) mod liveness;
+pub(super) mod new_topics;
 pub(crate) mod peer;
 pub(super) mod producer_ids;
 pub(super) mod suspected;
@@ -35,6 +36,8 @@ pub(crate) struct ClusterState {
     pub(crate) catch_up: Cell<Option<(Instant, bool)>>,
     /// On the controller's shard: held by the command that draws on a budget for topics.
     pub(crate) budget_turn: Semaphore,
+    /// On the controller's shard.
+    pub(crate) new_topics: new_topics::NewTopics,
     pub(crate) departed: departed::Departed,
     pub(crate) elections: elections::Elections,
     pub(crate) suspected: suspected::Suspected,

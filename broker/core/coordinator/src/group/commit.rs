@@ -1,7 +1,7 @@
 //! OffsetCommit, TxnOffsetCommit and OffsetFetch: a commit is checked, written, and visible when it
 //! is stored. One in a transaction is visible when the transaction has committed, too.
 
-use ringlane_batch::{Offset, ProducerId};
+use ringlane_batch::{Offset, ProducerId, TopicId};
 use ringlane_wire::ErrorCode;
 
 use super::appends::{Commit, InFlight};
@@ -11,7 +11,7 @@ use super::effects::{AppendId, Effects, Response};
 use super::error::{GroupError, classic_error};
 use super::metadata::GroupType;
 use super::offsets::{CommitPartition, CommitRequest, TopicCommit};
-use super::origins;
+use super::origins::{self, CreationTimes};
 use super::records::{CommittedOffset, OffsetRecords};
 use super::request::{Generation, Now};
 use super::transactions::{Marker, Producer};
@@ -200,13 +200,31 @@ impl Groups {
 
     /// Notes an OffsetFetch for these topics. The group begins to read those that its members
     /// subscribe to: they may skip records from now on, and commit only much later.
-    pub fn note_fetch(&mut self, group_id: &str, topics: &[&str], now: Now) -> Effects {
+    /// `created` is about the [unread](Self::unread_topics) ones.
+    pub fn note_fetch(
+        &mut self,
+        group_id: &str,
+        topics: &[&str],
+        created: &CreationTimes,
+        now: Now,
+    ) -> Effects {
         let mut effects = Effects::default();
         if let Some(entry) = self.entries.get(group_id) {
             let consumed = topics.iter().copied().filter(|topic| entry.group.consumes(topic));
-            self.begin_reading(group_id, &Vec::from_iter(consumed), now, &mut effects);
+            let (consumed, since) = (Vec::from_iter(consumed), entry.since);
+            let is_added = |id| created.get(&id).is_some_and(|at| since < Some(*at));
+            self.store_origins(group_id, &consumed, is_added, now, &mut effects);
         }
         effects
+    }
+
+    /// Returns those of `topics` that an OffsetFetch would have the group begin to read.
+    pub fn unread_topics(&self, group_id: &str, topics: &[&str]) -> Vec<TopicId> {
+        let entry = self.entries.get(group_id).filter(|_| self.metadata.stores_origins());
+        let Some(entry) = entry else { return Vec::new() };
+        let consumed = topics.iter().filter(|name| entry.group.consumes(name));
+        let found = consumed.filter_map(|name| self.metadata.topic(name));
+        found.filter(|topic| entry.offsets.origins.of(*topic).is_none()).map(|it| it.id).collect()
     }
 
     /// Returns whether the offset of this partition depends on metadata that is newer than the
@@ -228,13 +246,24 @@ impl Groups {
         now: Now,
         effects: &mut Effects,
     ) {
+        self.store_origins(group_id, topics, |_| false, now, effects);
+    }
+
+    fn store_origins(
+        &mut self,
+        group_id: &str,
+        topics: &[impl AsRef<str>],
+        is_added: impl Fn(TopicId) -> bool,
+        now: Now,
+        effects: &mut Effects,
+    ) {
         let entry = self.entries.get_mut(group_id).expect("the caller knows the group");
         let has_offsets = !entry.group.is_dead() && entry.group.group_type() != GroupType::Share;
         if !has_offsets || !self.metadata.stores_origins() {
             return;
         }
         let topics = topics.iter().filter_map(|name| self.metadata.topic(name.as_ref()));
-        let changes = entry.offsets.origins.begin(topics, now.wall_clock_ms);
+        let changes = entry.offsets.origins.begin(topics, is_added, now.wall_clock_ms);
         let records = Vec::from_iter(origins::records(group_id, &changes));
         if !records.is_empty() {
             self.append(records, InFlight::origins(group_id.to_owned(), changes), effects);

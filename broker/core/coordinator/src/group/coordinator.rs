@@ -290,8 +290,9 @@ impl Groups {
         if self.entries.len() >= self.config.groups_max && !self.evict_abandoned(now, effects) {
             return Err(GroupError::CoordinatorNotAvailable);
         }
-        let before =
-            self.entries.insert(id.to_owned(), Entry::new(ClassicGroup::new(id.to_owned(), now)));
+        let group = ClassicGroup::new(id.to_owned(), now);
+        let entry = Entry { since: Some(now.instant), ..Entry::new(group) };
+        let before = self.entries.insert(id.to_owned(), entry);
         assert!(before.is_none(), "a group is made once");
         Ok(())
     }

@@ -165,6 +165,9 @@ pub(super) struct Entry {
     pub(super) log: GroupLog,
     /// The time under which the group is in the coordinator's timers.
     pub(super) timer: Option<Instant>,
+    /// When the group was created, or last had offsets deleted on request. It follows
+    /// `auto.offset.reset` in older topics. A group that was loaded has no such time.
+    pub(super) since: Option<Instant>,
     /// A tombstone of the deletion in progress could not be stored.
     pub(super) deletion_failed: Option<GroupError>,
 }
@@ -188,7 +191,7 @@ impl Entry {
 
     pub(super) fn new(group: impl Into<Group>) -> Self {
         let (offsets, log) = (Offsets::default(), GroupLog::default());
-        Self { group: group.into(), offsets, log, timer: None, deletion_failed: None }
+        Self { group: group.into(), offsets, log, timer: None, since: None, deletion_failed: None }
     }
 
     /// Returns whether nobody has joined the group, and nothing of it is stored or about to be.

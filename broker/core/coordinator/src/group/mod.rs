@@ -59,6 +59,7 @@ pub use expiry::LogStarts;
 pub use job::{FinishedJob, Job};
 pub use metadata::{Assignor, GroupType, Metadata, Settings, StreamsSettings, Topic};
 pub use offsets::{CommitPartition, CommitRequest, Position};
+pub use origins::CreationTimes;
 pub use partition_for::partition_for;
 pub use replay::Replay;
 pub use request::{

@@ -2,9 +2,13 @@
 //!
 //! A consumer without an offset follows `auto.offset.reset`, which by default skips all that its
 //! partition has. So a group stores how many partitions each topic had when it began to read, and
-//! has the offset 0 in any later partition until it commits there.
+//! has the offset 0 in any later partition until it commits there. All partitions of a topic that
+//! was just created under the group count as added, because members find it only minutes later.
 
 use std::collections::{BTreeMap, BTreeSet};
+
+use ringlane_batch::TopicId;
+use ringlane_reactor::Instant;
 
 use super::error::AppendError;
 use super::metadata::{Metadata, Topic};
@@ -18,6 +22,9 @@ pub(super) static FIRST_RECORD: CommittedOffset = CommittedOffset {
     commit_timestamp_ms: 0,
     expire_timestamp_ms: None,
 };
+
+/// When topics were created. It has only the recent ones.
+pub type CreationTimes = BTreeMap<TopicId, Instant>;
 
 /// New origins by topic. `None` removes one.
 pub(super) type OriginChanges = Vec<(String, Option<Origin>)>;
@@ -67,6 +74,7 @@ impl Origins {
     pub(super) fn begin<'a>(
         &mut self,
         topics: impl Iterator<Item = Topic<'a>>,
+        is_added: impl Fn(TopicId) -> bool,
         now_ms: i64,
     ) -> OriginChanges {
         let mut due = std::mem::take(&mut self.unstored);
@@ -74,7 +82,7 @@ impl Origins {
             if self.of(topic).is_none() {
                 let origin = Origin {
                     topic_id: topic.id,
-                    partition_count: topic.partition_count,
+                    partition_count: if is_added(topic.id) { 0 } else { topic.partition_count },
                     since_ms: now_ms,
                     cleared: BTreeSet::new(),
                 };

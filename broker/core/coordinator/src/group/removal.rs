@@ -183,6 +183,7 @@ impl Groups {
         token: RequestToken,
         group_id: &str,
         partitions: &[(String, i32)],
+        now: Now,
     ) -> Effects {
         let mut effects = Effects::default();
         let entry = match validate_offset_deletion(self.entries.get(group_id)) {
@@ -207,6 +208,7 @@ impl Groups {
             effects.answers.push(Response::DeleteOffsets(token, Ok(outcomes)));
             return effects;
         }
+        self.entry_mut(group_id).since = Some(now.instant);
         let group_id = group_id.to_owned();
         let in_flight = InFlight::delete_offsets(group_id, token, deleted, outcomes);
         self.append(records, in_flight, &mut effects);

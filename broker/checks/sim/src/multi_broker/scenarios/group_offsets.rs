@@ -1,4 +1,4 @@
-//! A group skips no record because a partition was added, or because its offset has expired.
+//! A group skips no record because a partition or a topic was added, or its offset has expired.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use ringlane_reactor::sim::{CrashKind, Options};
 
 use super::clock_steps::skip_time;
 use super::{TOPIC, create, insist, put};
-use crate::client::{Member, admin};
+use crate::client::{Client, Member, TopicSpec, admin};
 use crate::member::{CONTROLLER_PORT, address};
 use crate::multi_broker::Brokers;
 
@@ -62,6 +62,36 @@ fn a_coordinator_that_has_not_heard_of_a_partition_does_not_deny_its_offset() {
     brokers.crash(stale, CrashKind::Power);
     brokers.wait_without(stale);
     assert_eq!([0, 1, 2].map(|at| offset(&mut brokers, at)), [Some(1), Some(0), None]);
+}
+
+/// Creates a topic, and waits until every running broker knows it.
+fn create_later(brokers: &mut Brokers, name: &'static str) {
+    let create = async move |mut it: Client| it.create_topic(&TopicSpec::durable(name, 1)).await;
+    brokers.client(create).expect("the controller is there");
+    brokers.simulation.run_for(Duration::from_secs(1));
+}
+
+/// Returns the offset from which a member that joins `group` reads `topic`.
+fn first_offset(brokers: &mut Brokers, group: &'static str, topic: &'static str) -> Option<i64> {
+    brokers.client(async move |mut client| {
+        let joined = insist(&mut client, async |it| it.join_group(group, "").await).await;
+        let offset = insist(&mut client, async |it| it.committed(group, topic, 0).await).await;
+        client.leave_group(&joined.member).await.expect("it is a member");
+        offset
+    })
+}
+
+#[test]
+fn a_topic_that_was_just_created_under_a_group_starts_at_0_also_at_another_coordinator() {
+    let mut clusters = (0..20).map(committed).map(|mut it| (coordinator(&mut it), it));
+    let (first, mut brokers) = clusters.find(|(node, _)| *node != 1).expect("some seed has it");
+    ["soon", "late"].into_iter().for_each(|name| create_later(&mut brokers, name));
+    brokers.crash(first, CrashKind::Power);
+    brokers.wait_without(first);
+    assert_eq!(first_offset(&mut brokers, GROUP, "soon"), Some(0));
+    assert_eq!(first_offset(&mut brokers, "younger", "soon"), None);
+    brokers.simulation.run_for(Duration::from_secs(15 * 60));
+    assert_eq!(first_offset(&mut brokers, GROUP, "late"), None);
 }
 
 #[test]

@@ -50,11 +50,15 @@ struct TopicState {
     is_deleting: bool,
     /// Every partition has a start offset. This is not stored, so a new coordinator checks again.
     is_resolved: bool,
+    /// Members had subscribed before the topic was created, so they get its first records.
+    was_awaited: bool,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct StatePartitions {
     topics: BTreeMap<TopicId, TopicState>,
+    /// The subscribed names that no topic had when they were last compared.
+    awaited: BTreeSet<String>,
     /// The deadline of the change in progress. Changes never overlap.
     busy_until: Option<Instant>,
     /// No subscribed partition lacked state when they were last compared.
@@ -91,7 +95,11 @@ impl StatePartitions {
         let before = self.topics.clone();
         // The share coordinators drop the state of deleted topics themselves.
         self.topics.retain(|id, _| cx.metadata.topic_by_id(*id).is_some());
+        let deleted = before.iter().filter(|(id, _)| !self.topics.contains_key(id));
+        self.awaited.extend(deleted.map(|(_, state)| state.name.clone()));
         subscriptions.names().filter_map(|it| cx.metadata.topic(it)).for_each(|it| self.add(it));
+        let missing = subscriptions.names().filter(|name| cx.metadata.topic(name).is_none());
+        self.awaited = missing.map(str::to_owned).collect();
         if self.topics != before {
             self.store(cx);
         }
@@ -124,7 +132,7 @@ impl StatePartitions {
         let is_named = |id: &TopicId| topics.is_none_or(|topics| topics.contains(id));
         for (_, state) in self.topics.iter_mut().filter(|(id, _)| is_named(id)) {
             (state.initialized_count, state.known_count, state.is_deleting) = (0, 0, true);
-            state.is_resolved = false;
+            (state.is_resolved, state.was_awaited) = (false, false);
         }
         self.store(cx);
         self.begin(is_named, cx)
@@ -132,7 +140,9 @@ impl StatePartitions {
 
     /// Added partitions wait until the first ones have state, because their start offsets differ.
     fn add(&mut self, topic: Topic<'_>) {
+        let was_awaited = self.awaited.remove(topic.name);
         let state = self.state_mut(topic.id, topic.name);
+        state.was_awaited |= was_awaited;
         if state.known_count == 0 || state.initialized_count > 0 {
             state.known_count = state.known_count.max(topic.partition_count);
         }
@@ -151,7 +161,8 @@ impl StatePartitions {
         for (id, state) in self.topics.iter().filter(|(id, _)| is_included(id)) {
             change.delete.extend(state.is_deleting.then_some(*id));
             // KAFKA-20742: every record of an added partition is newer than the subscription.
-            let start = if state.initialized_count > 0 { 0 } else { BY_RESET_POLICY };
+            let is_added = state.initialized_count > 0 || state.was_awaited;
+            let start = if is_added { 0 } else { BY_RESET_POLICY };
             let partitions = state.initialized_count..state.known_count;
             change.initialize.extend(partitions.map(|partition| (*id, partition, start)));
         }

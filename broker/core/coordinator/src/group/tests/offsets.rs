@@ -305,7 +305,7 @@ fn offsets_are_deleted_unless_members_need_them() {
     let delete = |shell: &mut Shell, topics: &[&str]| {
         let token = shell.token();
         let partitions: Vec<_> = topics.iter().map(|topic| ((*topic).to_owned(), 0)).collect();
-        let effects = shell.groups.delete_offsets(token, GROUP, &partitions);
+        let effects = shell.groups.delete_offsets(token, GROUP, &partitions, shell.now);
         shell.take(effects);
         shell.settle();
         match shell.answers.remove(&token) {

@@ -1,6 +1,7 @@
 //! Partitions that are added under a group, and how long offsets stay.
 
 use super::*;
+use crate::group::CreationTimes;
 
 const DAY_MS: u64 = 86_400_000;
 
@@ -16,8 +17,20 @@ impl World {
     }
 
     fn fetch(&mut self) {
-        let effects = self.shell.groups.note_fetch(GROUP, &[TOPIC], self.shell.now);
+        self.fetch_new(&CreationTimes::new());
+    }
+
+    fn fetch_new(&mut self, created: &CreationTimes) {
+        let effects = self.shell.groups.note_fetch(GROUP, &[TOPIC], created, self.shell.now);
         self.shell.take(effects);
+    }
+
+    /// Returns the times as if the topic was created a moment from now, and waits for longer.
+    fn note_creation(&mut self) -> CreationTimes {
+        self.shell.advance(1);
+        let created = CreationTimes::from([(topic_id(TOPIC), self.shell.now.instant)]);
+        self.shell.advance(1);
+        created
     }
 
     /// Commits the offset 7 of partition 0.
@@ -34,7 +47,7 @@ impl World {
     fn delete_offsets(&mut self, partitions: &[i32]) {
         let named = Vec::from_iter(partitions.iter().map(|at| (TOPIC.to_owned(), *at)));
         let token = self.shell.token();
-        let effects = self.shell.groups.delete_offsets(token, GROUP, &named);
+        let effects = self.shell.groups.delete_offsets(token, GROUP, &named, self.shell.now);
         self.shell.take(effects);
         self.shell.settle();
     }
@@ -93,6 +106,33 @@ fn a_new_group_has_no_offset_in_partitions_that_were_added_before() {
 }
 
 #[test]
+fn a_topic_that_is_created_under_a_group_starts_at_0_until_its_offsets_are_deleted() {
+    let (mut world, mut first) = (world(), member("a"));
+    world.beat(&mut first);
+    let created = world.note_creation();
+    assert_eq!(world.shell.groups.unread_topics(GROUP, &[TOPIC]), [topic_id(TOPIC)]);
+    world.fetch_new(&created);
+    world.shell.settle();
+    assert_eq!(world.shell.groups.unread_topics(GROUP, &[TOPIC]), []);
+    world.fail_over();
+    assert_eq!(world.offsets(), [(0, 0), (1, 0), (2, 0), (3, 0)]);
+    world.leave(first, -1);
+    world.delete_offsets(&[0, 1, 2, 3]);
+    world.beat(&mut member("b"));
+    world.fetch_new(&created);
+    assert_eq!(world.offsets(), []);
+}
+
+#[test]
+fn a_group_that_is_younger_than_a_new_topic_has_no_offset_in_it() {
+    let mut world = world();
+    let created = world.note_creation();
+    world.beat(&mut member("a"));
+    world.fetch_new(&created);
+    assert_eq!(world.offsets(), []);
+}
+
+#[test]
 fn a_deleted_offset_does_not_become_0() {
     let mut world = world();
     world.commit(GROUP).unwrap();
@@ -113,7 +153,8 @@ fn two_deletions_at_once_both_count() {
     world.commit(GROUP).unwrap();
     world.grow(7);
     let token = world.shell.token();
-    let effects = world.shell.groups.delete_offsets(token, GROUP, &[(TOPIC.to_owned(), 4)]);
+    let effects =
+        world.shell.groups.delete_offsets(token, GROUP, &[(TOPIC.to_owned(), 4)], world.shell.now);
     world.shell.take(effects);
     world.delete_offsets(&[5]);
     assert_eq!(world.offsets(), [(0, 7), (6, 0)]);

@@ -98,6 +98,22 @@ fn an_added_partition_starts_at_its_first_record() {
 }
 
 #[test]
+fn a_topic_that_is_created_after_the_subscription_starts_at_its_first_record() {
+    let mut world = World::new();
+    world.change(|cluster| cluster.topics.remove(TOPIC));
+    assert_eq!(beat(&mut world, "ann", 0), Ok((0, None)));
+    world.change(|cluster| cluster.topics.insert(TOPIC, 1));
+    let change = next_change(&mut world);
+    assert_eq!(change.initialize, [(topic_id(TOPIC), 0, 0)]);
+    finish(&mut world, &change, true);
+
+    beat(&mut world, "ann", -1).unwrap();
+    let deletion = begin_deletion(&mut world).unwrap();
+    finish(&mut world, &deletion, true);
+    assert_eq!(next_change(&mut world).initialize, [(topic_id(TOPIC), 0, -1)]);
+}
+
+#[test]
 fn a_group_is_deleted_after_its_state_and_never_expires() {
     let mut world = initialized();
     assert_eq!(begin_deletion(&mut world), Err(ErrorCode::NON_EMPTY_GROUP));

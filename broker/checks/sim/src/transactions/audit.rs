@@ -4,6 +4,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use ringlane_client::transactions;
+
 use super::Shop;
 use super::facts::Facts;
 use crate::client::{Client, Failure, Fetched, Isolation};
@@ -71,8 +73,22 @@ async fn look_at(
         client.reactor().sleep(POLL_INTERVAL).await;
         client.back_off().await;
     }
+    if found.last_stable_offset != found.high_watermark {
+        Box::pin(log_open_transactions(client, topic, partition)).await;
+    }
     found.committed = read(client, Isolation::ReadCommitted, topic, partition).await.0;
     found
+}
+
+/// Logs what the leader and the coordinators know, for whoever replays the failure.
+async fn log_open_transactions(client: &Client, topic: &str, partition: i32) {
+    let library = client.library().await;
+    let producers = transactions::producers(&library, topic, partition).await;
+    tracing::warn!("a transaction stays open: {producers:?}");
+    for listed in transactions::list(&library).await.unwrap_or_default() {
+        let described = transactions::describe(&library, &listed.transactional_id).await;
+        tracing::warn!("its coordinator says: {described:?}");
+    }
 }
 
 /// Reads a partition; its receipts, and the answer that had no more.

@@ -40,6 +40,8 @@ pub(super) struct Entry {
     pub(super) change: Option<Change>,
     /// When it wants its tick. Only if nothing changes.
     pub(super) wake_at: Option<Instant>,
+    /// By then its state has lasted for its whole period, whatever the wall clock does.
+    pub(super) due_by: Option<Instant>,
     /// The requests in [`Transactions::await_turn`].
     waiting: Vec<RequestToken>,
     /// The append of the last change.
@@ -359,6 +361,7 @@ impl Transactions {
             transaction,
             change: None,
             wake_at: None,
+            due_by: None,
             waiting: Vec::new(),
             append: None,
             had_slow_markers: false,

@@ -71,7 +71,9 @@ impl Transactions {
         let hold = Duration::from_millis((period_ms - newest.age_ms(now.instant)).unsigned_abs());
         let wall_clock_ms = steps.expiry_ms(now.instant, now.wall_clock_ms, period_ms);
         let left = transaction.time_left(&self.config, Now { wall_clock_ms, ..now })?;
-        Some(left.min(hold)).filter(|left| !left.is_zero())
+        // Otherwise each further step could renew the period.
+        let until_due = self.entries[id].due_by?.saturating_since(now.instant);
+        Some(left.min(hold).min(until_due)).filter(|left| !left.is_zero())
     }
 
     /// After a pause, the id's deadline may have come from a wall clock that was corrected since.
@@ -115,6 +117,9 @@ impl Transactions {
         }
         let left = transaction.time_left(&self.config, now);
         let deadline = left.map(|left| (now.instant + left).max(earliest));
+        let period = transaction.period_ms(&self.config).map(|(_, ms)| ms.unsigned_abs());
+        let entry = self.entries.get_mut(id).expect("it was just found");
+        entry.due_by = period.map(|ms| now.instant + Duration::from_millis(ms));
         self.set_timer(id, deadline);
     }
 

@@ -46,6 +46,23 @@ fn a_clock_that_goes_back_does_not_keep_a_transaction_open() {
 }
 
 #[test]
+fn steps_of_the_clock_that_never_end_do_not_keep_a_transaction_open() {
+    let mut shell = Shell::new();
+    shell.open(&["orders/0"]);
+    shell.now.wall_clock_ms -= 60 * 60 * 1_000;
+    shell.restart();
+    for _ in 0..2 {
+        let (now, kind) = (shell.now, ringlane_reactor::StepKind::Forward.name());
+        let saved = format!("{} 0\n{kind} 5000 0\n", now.wall_clock_ms);
+        let steps = ringlane_reactor::ClockSteps::resume(&saved, now.instant, now.wall_clock_ms);
+        shell.transactions.hold_back(steps.expect("one step, just now"));
+        shell.advance(TIMEOUT_MS as u64 / 2);
+    }
+    shell.settle();
+    assert_eq!(shell.state(), TransactionState::PrepareAbort);
+}
+
+#[test]
 fn a_timeout_that_could_not_be_stored_is_tried_again() {
     let mut shell = Shell::new();
     shell.open(&["orders/0"]);

@@ -110,7 +110,12 @@ fn request_with_defaults(shard: &Shard, name: &str) -> TopicRequest {
 
 /// Returns the settings with which the broker creates a dead-letter topic.
 pub(crate) fn dead_letter_settings() -> BTreeMap<String, String> {
-    let all = [("errors.deadletterqueue.group.enable", "true"), ("cleanup.policy", "delete")];
+    let all = [
+        ("errors.deadletterqueue.group.enable", "true"),
+        ("cleanup.policy", "delete"),
+        // Its leader would otherwise refuse the letters of a broker whose clock is an hour ahead.
+        ("message.timestamp.type", "LogAppendTime"),
+    ];
     all.map(|(key, value)| (key.to_owned(), value.to_owned())).into()
 }
 

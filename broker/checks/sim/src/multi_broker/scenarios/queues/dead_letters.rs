@@ -184,3 +184,25 @@ fn by_default_retries_back_off_and_end_in_a_dead_letter_without_a_value() {
         assert_eq!(progress(client).await, (Some(1), Some(0)));
     });
 }
+
+#[test]
+fn the_default_topic_takes_a_dead_letter_from_a_broker_with_another_time() {
+    let mut brokers = start(&[], &[]);
+    let (leader, follower) = leader_and_follower(&mut brokers);
+    let fail_one = async |client: &Client| {
+        produce(client, (TOPIC, 0), &["job"]).await;
+        reject(client, 1).await;
+        client.reactor().sleep(SECOND * 5).await;
+        progress(client).await.0
+    };
+    assert_eq!(run(&mut brokers, fail_one), Some(1));
+    let replicas = [(ringlane_config::DEAD_LETTERS_TOPIC, 0, Some(vec![follower]))];
+    brokers.client(async move |mut client| {
+        insist(&mut client, async |client| admin::reassign(client, &replicas).await).await;
+    });
+    for (node, hours) in [(leader, 10), (follower, -10)] {
+        brokers.simulation.jump_wall_clock(brokers.member(node).host, hours * 3_600_000);
+    }
+    brokers.simulation.run_for(SECOND * 10);
+    assert_eq!(run(&mut brokers, fail_one), Some(2));
+}

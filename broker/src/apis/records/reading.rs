@@ -274,9 +274,12 @@ async fn read_later(
 }
 
 fn check_offset(partition: &Partition, point: &ReadPoint, offset: Offset) -> Result<(), ErrorCode> {
-    // The leader has more than this follower, so the consumer must fetch there. After a crash,
-    // another replica may have more than the leader.
-    let is_ahead = offset > point.log_end && (!partition.leads() || partition.is_unconfirmed());
+    // The log may be a snapshot, which lacks later records and has those that were deleted since.
+    if partition.is_unconfirmed() {
+        return Err(ErrorCode::OFFSET_NOT_AVAILABLE);
+    }
+    // The leader has more than this follower, so the consumer must fetch there.
+    let is_ahead = offset > point.log_end && !partition.leads();
     // An earlier leader may have had a higher high watermark. An empty response would look like
     // the end of the log.
     if is_ahead || offset >= point.high_watermark && point.is_undecided {

@@ -6,12 +6,13 @@ use ringlane_batch::Codec;
 use ringlane_client::health::DescribeFaults;
 use ringlane_controller::RecordKind;
 use ringlane_reactor::sim::{CrashKind, Options};
+use ringlane_wire::ErrorCode;
 use ringlane_wire::messages::ElectLeadersRequest;
 
 use super::last_replica_loses_records::reassign;
 use super::quorum_commit::configure;
 use super::{TOPIC, all, assert_equal_replicas, create, insist, put};
-use crate::client::{Acks, PartitionDescription, ProduceSpec, batch_of};
+use crate::client::{Acks, PartitionDescription, ProduceSpec, admin, batch_of};
 use crate::member::{CONTROLLER_PORT, address};
 use crate::multi_broker::backups::Backup;
 use crate::multi_broker::{Brokers, balancing};
@@ -107,6 +108,26 @@ fn assert_ends_with(mut brokers: Brokers, values: &[&str]) {
     assert_eq!(all(&mut brokers), values);
     put(&mut brokers, "last");
     assert_equal_replicas(brokers);
+}
+
+#[test]
+fn a_leader_that_waits_serves_no_record_that_was_deleted_after_its_snapshot() {
+    let mut brokers = cluster(2, &[]);
+    brokers.simulation.run_for(SETTLE);
+    let snapshots = REPLICAS.map(|node| Backup::take(&brokers, node));
+    put(&mut brokers, "two");
+    let delete = async |mut client| admin::delete_records(&mut client, TOPIC, 0, 1).await;
+    brokers.client(delete).expect("a good network");
+    crash_together(&mut brokers, &REPLICAS);
+    let last = state(&mut brokers).in_sync[0];
+    start_on(&mut brokers, last, &snapshots);
+    let fetched = brokers.client_of(last, async |mut client| client.fetch(TOPIC, 0, 0, 0).await);
+    let refusal = fetched.err().and_then(|failure| failure.code());
+    assert_eq!(refusal, Some(ErrorCode::OFFSET_NOT_AVAILABLE));
+    brokers.start();
+    brokers.wait_in_sync();
+    let ask = async |mut it| insist(&mut it, async |it| it.start_offset(TOPIC, 0).await).await;
+    assert_eq!(brokers.client(ask), 1);
 }
 
 #[test]

@@ -151,6 +151,11 @@ impl Client {
         }
     }
 
+    /// Returns a new client that sends every request to the same one of its brokers.
+    pub(crate) async fn of_one_broker(&self) -> io::Result<Self> {
+        Ok(Self { bootstrap: Bootstrap::One(self.any_broker().await?), ..self.restarted() })
+    }
+
     /// Returns a `ringlane-client` with the same bootstrap servers and credentials.
     pub(crate) async fn library(&self) -> ringlane_client::Client {
         let brokers = match &self.bootstrap {

@@ -7,9 +7,11 @@ use std::time::Duration;
 
 use ringlane_batch::Codec;
 use ringlane_client::Client as Library;
+use ringlane_client::balance::Change;
 use ringlane_reactor::Rng;
 
 use super::Brokers;
+use super::balancing::call;
 use super::balancing::draining::cordon;
 use super::secured::Security;
 use crate::client::{Acks, Client, ProduceSpec, TopicSpec, batch_of};
@@ -61,6 +63,12 @@ async fn run(work: Work, mut client: Client, mut rng: Rng, count: i32, must_grow
         let has_grown = partitions.iter().filter(|it| it.replicas.len() == 3).count() == 2;
         if work.is_stopping() && is_open && (has_grown || !must_grow) {
             return;
+        }
+        if work.is_stopping() {
+            // No topic grows onto a broker that is being decommissioned.
+            for broker in 1..=count {
+                _ = call(&mut client, &Change::CancelDecommission(broker)).await;
+            }
         }
     }
 }

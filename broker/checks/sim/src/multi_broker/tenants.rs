@@ -43,12 +43,13 @@ pub(super) fn start(brokers: &mut Brokers, work: &Work, replicas: i16) {
     }
 }
 
-async fn run_team(work: Work, mut client: Client, mut rng: Rng, (team, replicas): (u8, i16)) {
+async fn run_team(work: Work, of_all: Client, mut rng: Rng, (team, replicas): (u8, i16)) {
     // The topics that it may have, each with the most partitions that it has asked for.
     let (mut own, mut numbers) = (Vec::<(String, i32)>::new(), 0..);
     while !work.is_stopping() {
-        pause(&client, &mut rng, 3_000).await;
-        // A broker enforces a rule once it has it.
+        pause(&of_all, &mut rng, 3_000).await;
+        // A broker enforces a rule once it has it, and another broker may get it later.
+        let Ok(mut client) = of_all.of_one_broker().await else { continue };
         if call(&mut client, &ListRules {}).await.unwrap_or_default().is_empty() {
             _ = call(&mut client, &SetRule { rule: rule(), validate_only: false }).await;
             client.back_off().await;

@@ -90,7 +90,9 @@ impl Committer {
         let known = self.work.oracle.commit_facts(&self.name);
         let (topic, partition) = &self.name.1;
         let found = self.client.committed(GROUP, topic, *partition).await?;
-        let sent = self.work.oracle.commit_facts(&self.name).sent;
+        // The members start while their topic is being created, which may give them the offset 0.
+        // Their own commits begin at 1.
+        let sent = self.work.oracle.commit_facts(&self.name).sent.or(Some(0));
         let agreed = committed_offsets_survive::agrees(&self.name, known, sent, found);
         agreed.unwrap_or_else(|violation| panic!("{violation}"));
         Ok(())

@@ -266,6 +266,8 @@ def steps() -> Iterator[str]:
     assert [record[1] for record in read(NEW, "ancient")] == [ANCIENT_START]
     streams.kill()
     yield cluster.run("mirror", "verify", "old")
+    # `consume --until-end` waits for the open transaction.
+    writer.producer.abort_transaction(LIMIT_S)
     go_back(cluster, kafka, promotion)
     assert numbers(OLD) == list(range(len(committed)))
     yield cluster.run("mirror", "delete", "old")

@@ -76,7 +76,7 @@ pub(crate) async fn publish(shard: Rc<Shard>) {
         // All shards have the same image here, so they can share one comparison.
         let before = shard.image.current();
         let deltas = compare(&shard, &before, &image, |_| true).await;
-        let is_current = shard.cluster.liveness.is_ready.get() && before.is_live(shard.broker());
+        let is_current = shard.lifecycle.serving_gate.is_open() && before.is_live(shard.broker());
         shard.cluster.new_topics.note(&deltas, is_current, shard.reactor.now());
         let shared = deltas.clone();
         let has_new_credentials = credentials::differ(&before, &image);

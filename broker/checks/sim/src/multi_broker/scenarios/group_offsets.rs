@@ -95,6 +95,16 @@ fn a_topic_that_was_just_created_under_a_group_starts_at_0_also_at_another_coord
 }
 
 #[test]
+fn a_topic_that_was_just_created_under_a_group_starts_at_0_on_a_single_broker() {
+    let mut brokers = Brokers::new(Options::seed(0), 1);
+    brokers.start();
+    create(&mut brokers, 1);
+    assert_eq!(first_offset(&mut brokers, GROUP, TOPIC), None);
+    create_later(&mut brokers, "soon");
+    assert_eq!(first_offset(&mut brokers, GROUP, "soon"), Some(0));
+}
+
+#[test]
 fn an_offset_expires_once_a_record_after_it_is_deleted() {
     let mut brokers = committed(0);
     skip_time(&mut brokers, 30 * DAY_MS);

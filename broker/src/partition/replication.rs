@@ -401,7 +401,9 @@ impl Partition {
         self.log.forget_unwritten_epochs();
         let is_all_visible = self.high_watermark().offset() >= self.log.log_end().offset();
         if self.log.log_end() != before {
-            self.visible_bytes.set(VisibleBytes::new(self.log.size_bytes(), is_all_visible));
+            let size = self.log.size_bytes();
+            self.visible_bytes.set(VisibleBytes::new(size, is_all_visible));
+            self.usage.restart(self.log.reactor().now(), (size, size));
         }
         aligned
     }

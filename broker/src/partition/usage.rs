@@ -59,9 +59,14 @@ impl Usage {
     /// What a replica copies until it is in sync says nothing of the producers' rate.
     pub(super) fn set_in_sync(&self, is_in_sync: bool, now: Instant, sizes: (u64, u64)) {
         if !self.is_in_sync.replace(is_in_sync) {
-            self.newer.set(Mark { at: now, appended_bytes: sizes.0, size_bytes: sizes.1 });
-            self.older.set(self.newer.get());
+            self.restart(now, sizes);
         }
+    }
+
+    /// Begins a new window at these appended bytes and this size, which may be lower than before.
+    pub(super) fn restart(&self, now: Instant, (appended_bytes, size_bytes): (u64, u64)) {
+        self.newer.set(Mark { at: now, appended_bytes, size_bytes });
+        self.older.set(self.newer.get());
     }
 
     pub(super) fn window(&self, now: Instant, appended_bytes: u64, size_bytes: u64) -> Window {
@@ -90,4 +95,6 @@ fn the_window_covers_the_last_one_to_two_days() {
     usage.set_in_sync(false, at(50), (1000, 500));
     usage.set_in_sync(true, at(51), (9000, 8500));
     assert_eq!(usage.window(at(52), 9010, 8510).grown_bytes, 10, "the copy does not count");
+    usage.restart(at(53), (50, 50));
+    assert_eq!(usage.window(at(54), 70, 70).appended_bytes, 20, "after a truncation");
 }

@@ -21,8 +21,13 @@ pub(crate) struct NewTopics {
 }
 
 impl NewTopics {
-    /// Unless `is_current`, the broker is catching up, and the deltas may be of any age.
-    pub(crate) fn note(&self, deltas: &[TopicDelta], is_current: bool, now: Instant) {
+    /// Of the topics that the deltas create, it keeps those that `is_new` accepts.
+    pub(crate) fn note(
+        &self,
+        deltas: &[TopicDelta],
+        is_new: impl Fn(TopicId) -> bool,
+        now: Instant,
+    ) {
         let mut created = self.created.borrow_mut();
         if self.swept_at.get().is_none_or(|at| now >= at + NEW_FOR) {
             self.swept_at.set(Some(now));
@@ -31,7 +36,7 @@ impl NewTopics {
         for delta in deltas {
             if delta.new.is_none() {
                 created.remove(&delta.id);
-            } else if delta.old.is_none() && is_current {
+            } else if delta.old.is_none() && is_new(delta.id) {
                 created.insert(delta.id, now);
             }
         }

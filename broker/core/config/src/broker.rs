@@ -99,8 +99,8 @@ settings! {
         "A follower that has not caught up with its leader for this long is removed from the ISR.";
     fixed crash_confirmation_timeout_ms: i64 = 300_000, "ringlane.crash.confirmation.timeout.ms",
         within(3_000, i64::MAX),
-        "After a crash of several brokers, a leader takes no writes for at most this long until \
-         another replica has confirmed its log, which may be a restored snapshot.";
+        "After a crash of several brokers, a leader serves no reads or writes for at most this \
+         long, until another replica has confirmed its log, which may be a restored snapshot.";
     dynamic unclean_leader_election_enable: bool = false, "unclean.leader.election.enable", any,
         "Elect an out-of-sync replica when no in-sync or eligible replica is available. \
          Acknowledged records may be lost. Takes effect once set on all live brokers.";

@@ -41,7 +41,7 @@ pub(crate) use direct_queue::DirectQueue;
 use index::SearchCache;
 pub(crate) use index::{Index, IndexEntry, last as last_entry};
 pub(crate) use offset_index::{OffsetEntry, can_hold};
-use pages::SegmentPages;
+use pages::{Distrust, SegmentPages};
 pub(crate) use reader::{
     HeaderWindow, Located, ReadBatches, ReadRequest, Source, batch_bytes, first_as_new_as,
     header_at, header_of, headers_near, is_index_fault, largest_from, locate,
@@ -170,8 +170,8 @@ pub(crate) struct Segment {
     pub(crate) damage: Vec<DamagedRange>,
     /// From its first read on.
     pub(crate) pages: Option<Arc<SegmentPages>>,
-    /// Its length when the log was loaded. Nobody knows who read those bytes into the page cache.
-    pub(crate) loaded_len: u64,
+    /// What `pages` is told at the next read.
+    pub(crate) distrust: Distrust,
 }
 
 impl Segment {
@@ -201,7 +201,7 @@ impl Segment {
             files: Some(files),
             damage: Vec::new(),
             pages: None,
-            loaded_len: 0,
+            distrust: Distrust::new(now_ms),
         }
     }
 
@@ -237,7 +237,7 @@ impl Segment {
             files: None,
             damage: Vec::new(),
             pages: None,
-            loaded_len: 0,
+            distrust: Distrust::new(0),
         }
     }
 

@@ -203,7 +203,12 @@ impl Segment {
     /// Ends a direct write. `remainder` is what it left out, and `None` if it failed.
     pub(crate) fn end_direct_write(&mut self, remainder: Option<Bytes>) {
         match remainder {
-            Some(remainder) => self.direct_queue.end_write(remainder),
+            Some(remainder) => {
+                let start = self.file_len();
+                self.direct_queue.end_write(remainder);
+                // Only the drive can bring these bytes into the page cache.
+                self.distrust.add(start..self.file_len());
+            }
             None => self.direct_queue.fail_write(),
         }
     }

@@ -3,6 +3,7 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 use std::{io, iter};
 
 use ringlane_batch::{Offset, stamp};
@@ -184,6 +185,25 @@ fn damage_that_the_page_cache_has_from_before_the_log_was_opened_is_not_sent() {
         let file = reactor.disk().open(&path, OpenOptions::READ).await.expect("it is there");
         file.read_at(vec![0; 10 * batch(1).len()], 0).await.expect("a good disk");
         let (log, ends) = (open(&reactor, small()).await, connection(&reactor).await);
+        let (span, mut got) = (whole_segment(&log, 0).await.expect("a span"), Vec::new());
+        assert!(send(&reactor, &ends, span, true, &mut got).await.is_err());
+        assert!(intact.starts_with(&got));
+    });
+}
+
+#[test]
+fn a_damaged_offset_that_another_program_has_cached_is_not_sent_ten_minutes_after_a_check() {
+    let (mut simulation, host) = world(Options::seed(1));
+    let path = dir().join(format!("{:020}.log", 0));
+    simulation.block_on(host, move |reactor| async move {
+        let (log, ends) = (written(&reactor, 100, 1).await, connection(&reactor).await);
+        let span = whole_segment(&log, 0).await.expect("a span");
+        let intact = sent(&reactor, &ends, span, true).await.expect("a good disk");
+        reactor.sleep(Duration::from_secs(10 * 60)).await;
+        // To the log, a write is the same as a backup's read of a damaged block.
+        let file = reactor.disk().open(&path, OpenOptions::WRITE).await.expect("it is there");
+        let second_batch = batch(1).len() as u64;
+        file.write_at(&4_i64.to_be_bytes(), second_batch).expect("a good disk");
         let (span, mut got) = (whole_segment(&log, 0).await.expect("a span"), Vec::new());
         assert!(send(&reactor, &ends, span, true, &mut got).await.is_err());
         assert!(intact.starts_with(&got));

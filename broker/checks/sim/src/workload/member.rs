@@ -60,7 +60,7 @@ impl Committer {
             }
             match self.rng.below(10) {
                 0..5 => self.commit(&joined.member).await?,
-                5..7 => self.look().await?,
+                5..7 if self.has_group_committed() => self.look().await?,
                 _ => self.client.heartbeat(&joined.member).await?,
             }
             pause(&self.client, &mut self.rng, self.work.poll_ms(100)).await;
@@ -86,13 +86,21 @@ impl Committer {
         Ok(())
     }
 
+    /// The members start while their topic is being created. If they asked for its offsets before
+    /// any of them had committed, the group would start at 0.
+    fn has_group_committed(&self) -> bool {
+        let topic = &self.work.topics[0];
+        (0..topic.partitions).any(|partition| {
+            let name = (GROUP.to_owned(), (topic.name.clone(), partition));
+            self.work.oracle.commit_facts(&name).acknowledged.is_some()
+        })
+    }
+
     async fn look(&mut self) -> Result<(), Failure> {
         let known = self.work.oracle.commit_facts(&self.name);
         let (topic, partition) = &self.name.1;
         let found = self.client.committed(GROUP, topic, *partition).await?;
-        // The members start while their topic is being created, which may give them the offset 0.
-        // Their own commits begin at 1.
-        let sent = self.work.oracle.commit_facts(&self.name).sent.or(Some(0));
+        let sent = self.work.oracle.commit_facts(&self.name).sent;
         let agreed = committed_offsets_survive::agrees(&self.name, known, sent, found);
         agreed.unwrap_or_else(|violation| panic!("{violation}"));
         Ok(())

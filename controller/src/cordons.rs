@@ -11,7 +11,7 @@ use crate::command::{Command, ManualAssignment, NewPartitions, NewTopic, Reassig
 use crate::default_factor;
 use crate::image::{BrokerId, ClusterImage, Partition};
 use crate::item_errors::ItemErrors;
-use crate::outcome::CommandError;
+use crate::outcome::{CommandError, Outcome};
 use crate::placement::BrokerLoads;
 
 /// Returns `command` in a form that adds no replica to a cordoned broker. A new topic that
@@ -42,6 +42,57 @@ pub fn avoid_cordoned(
         _ => ItemErrors::default(),
     };
     (command, errors)
+}
+
+/// The items of a command that [`avoid_cordoned`] has placed on brokers which were fenced before
+/// the command was applied. The client has made no assignment, so it must not get that error.
+#[derive(Debug)]
+pub struct Misplaced(Vec<bool>);
+
+impl Misplaced {
+    /// Returns them, if there are any, with a command that has only those items of `original`.
+    pub fn find(mut original: Command, outcome: &Outcome) -> Option<(Self, Command)> {
+        let misplaced = match (&mut original, outcome) {
+            (Command::CreateTopics(topics), Outcome::TopicsCreated(results)) => {
+                Self::keep(topics, results, |new| new.assignments.is_empty())
+            }
+            (Command::CreatePartitions(topics), Outcome::PartitionsCreated(results)) => {
+                Self::keep(topics, results, |new| new.assignments.is_none())
+            }
+            _ => return None,
+        };
+        misplaced.0.contains(&true).then_some((misplaced, original))
+    }
+
+    fn keep<I, T>(
+        items: &mut Vec<I>,
+        results: &[Result<T, CommandError>],
+        is_automatic: fn(&I) -> bool,
+    ) -> Self {
+        let is_misplaced = |(item, result)| {
+            is_automatic(item) && matches!(result, &Err(CommandError::InvalidReplicaAssignment(_)))
+        };
+        let marks = Vec::from_iter(items.iter().zip(results).map(is_misplaced));
+        let mut each = marks.iter();
+        items.retain(|_| each.next() == Some(&true));
+        Self(marks)
+    }
+
+    /// Gives these items in `outcome` their results of the second attempt.
+    pub fn merge(&self, outcome: &mut Outcome, second: Outcome) {
+        match (outcome, second) {
+            (Outcome::TopicsCreated(all), Outcome::TopicsCreated(new)) => self.replace(all, new),
+            (Outcome::PartitionsCreated(all), Outcome::PartitionsCreated(new)) => {
+                self.replace(all, new);
+            }
+            _ => {}
+        }
+    }
+
+    fn replace<T>(&self, all: &mut [T], new: Vec<T>) {
+        let places = all.iter_mut().zip(&self.0).filter(|(_, is_misplaced)| **is_misplaced);
+        places.zip(new).for_each(|((place, _), result)| *place = result);
+    }
 }
 
 /// Leaves an item as it is if the controller will refuse it for another reason.

@@ -9,6 +9,7 @@ mod balancing;
 mod command;
 mod controller;
 mod cordons;
+pub mod creation_times;
 pub mod default_factor;
 mod deleted_ids;
 mod delta;
@@ -49,7 +50,7 @@ pub use command::{
     IsrChange, ManualAssignment, NewPartitions, NewTopic, PartitionId, Reassignment,
 };
 pub use controller::Controller;
-pub use cordons::avoid_cordoned;
+pub use cordons::{Misplaced, avoid_cordoned};
 pub use delta::TopicDelta;
 pub use error::ControllerError;
 pub use extension::{Extension, GuardedCommand};

@@ -106,6 +106,8 @@ impl RecordKind {
     pub const WEBHOOK_ENDPOINTS: Self = Self(66);
     /// By prefix: a revision (u64), and then the rule for topics as JSON.
     pub const TOPIC_RULES: Self = Self(67);
+    /// By big-endian time of creation and topic id: empty markers of the newest topics.
+    pub(crate) const CREATION_TIMES: Self = Self(68);
 }
 
 /// The value of a record.

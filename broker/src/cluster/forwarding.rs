@@ -7,7 +7,7 @@ use std::time::Duration;
 use ringlane_admin::Mode;
 use ringlane_controller::{
     ClusterImage, Command, CommandError, Controller, ControllerError, CreatedTopic, Extension,
-    GuardedCommand, Outcome, RecordChange, avoid_cordoned,
+    GuardedCommand, Misplaced, Outcome, RecordChange, avoid_cordoned, creation_times,
 };
 
 use crate::coordinator::internal_topic;
@@ -51,14 +51,33 @@ pub(super) async fn submit(
 /// `guards`, it is refused whole unless those succeed.
 pub(super) async fn propose(
     shard: &Shard,
-    (mode, on_failover): (Mode, OnFailover),
+    how: (Mode, OnFailover),
     command: Command,
     guards: Vec<RecordChange>,
+) -> Result<Outcome, ControllerError> {
+    let places = matches!(command, Command::CreateTopics(_) | Command::CreatePartitions(_));
+    let original = places.then(|| command.clone());
+    let mut outcome = place_and_submit(shard, how, command, guards).await?;
+    if let Some((misplaced, again)) = original.and_then(|it| Misplaced::find(it, &outcome)) {
+        // The guards have succeeded for these items too.
+        let second = Box::pin(place_and_submit(shard, how, again, Vec::new())).await?;
+        misplaced.merge(&mut outcome, second);
+    }
+    Ok(outcome)
+}
+
+async fn place_and_submit(
+    shard: &Shard,
+    (mode, on_failover): (Mode, OnFailover),
+    command: Command,
+    mut guards: Vec<RecordChange>,
 ) -> Result<Outcome, ControllerError> {
     let controller = shard.controller();
     let is_internal =
         |name: &str| internal_topic(name).is_some() || name == ringlane_registry::TOPIC;
     let (command, errors) = avoid_cordoned(&controller.image(), command, is_internal);
+    let now_ms = shard.reactor.wall_clock_ms();
+    guards.extend(creation_times::changes(&controller.image(), &command, now_ms));
     let outcome = match (mode, on_failover) {
         (Mode::Validate, _) => controller.validate(&command),
         (Mode::Carry, OnFailover::Fail) => submit_once(controller, command, guards).await?,

@@ -76,10 +76,7 @@ pub(crate) async fn publish(shard: Rc<Shard>) {
         // All shards have the same image here, so they can share one comparison.
         let before = shard.image.current();
         let deltas = compare(&shard, &before, &image, |_| true).await;
-        // A broker that catches up learns of old topics, too. A mirror topic has old records.
-        let is_current = shard.lifecycle.serving_gate.is_open() && before.is_live(shard.broker());
-        let is_new = |topic| is_current && !ringlane_mirror::is_mirror(&image, topic);
-        shard.cluster.new_topics.note(&deltas, is_new, shard.reactor.now());
+        shard.cluster.new_topics.note(&shard.reactor, &image, &deltas);
         let shared = deltas.clone();
         let has_new_credentials = credentials::differ(&before, &image);
         let take = move |shard: &Rc<Shard>| {

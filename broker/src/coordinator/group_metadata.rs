@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ringlane_batch::TopicId;
 use ringlane_config::{BrokerConfig, GroupSettings, TopicConfig};
-use ringlane_controller::{ClusterImage, MetadataLevel};
+use ringlane_controller::{ClusterImage, MetadataLevel, creation_times};
 use ringlane_coordinator::group::{
     Assignor, GroupType, Metadata, Settings, StreamsSettings, Topic,
 };
@@ -60,6 +60,10 @@ impl Metadata for ImageView {
 
     fn topic_by_id(&self, id: TopicId) -> Option<Topic<'_>> {
         self.image.topic_by_id(id).map(view)
+    }
+
+    fn is_new(&self, id: TopicId, now_ms: i64) -> bool {
+        creation_times::is_new(&self.image, id, now_ms)
     }
 
     fn matching_topics(&self, pattern: &str) -> BTreeSet<String> {

@@ -148,6 +148,11 @@ pub trait Metadata: Debug + Send + Sync + UnwindSafe + RefUnwindSafe {
         None
     }
 
+    /// Returns whether a topic was created in the last minutes. This may be slow.
+    fn is_new(&self, _id: TopicId, _now_ms: i64) -> bool {
+        false
+    }
+
     /// Returns the topics whose whole name matches an RE2 pattern. This is slow: only jobs call it.
     fn matching_topics(&self, _pattern: &str) -> BTreeSet<String> {
         BTreeSet::new()

@@ -1,7 +1,10 @@
 //! What metadata level 11 adds: defaults that follow the size of the cluster.
 
 use super::*;
-use crate::{ALL_CORDONED, MIN_IN_SYNC_UNSET, avoid_cordoned, default_factor};
+use crate::{
+    ALL_CORDONED, GuardedCommand, MIN_IN_SYNC_UNSET, Misplaced, avoid_cordoned, creation_times,
+    default_factor,
+};
 
 const MINIMUM: &str = "min.insync.replicas";
 
@@ -147,4 +150,35 @@ fn growth_waits_for_a_leader_and_for_cordoned_brokers() {
     assert_eq!(cluster.grow(), 2);
     cluster.fence(2, false);
     assert!(cluster.grow() == 3 && !cluster.replicas().contains(&3));
+}
+
+#[test]
+fn a_topic_that_was_placed_on_a_broker_just_before_it_was_fenced_is_placed_again() {
+    let mut cluster = Cluster::of_size(3, MetadataLevel::V11);
+    cluster.set(ConfigResource::Broker(Some(BrokerId(3))), ALL_CORDONED, "true");
+    let command = Command::CreateTopics(vec![topic(1, "a", 1, 2), topic(2, "t", 2, 1)]);
+    let placed = avoid_cordoned(&cluster.0, command.clone(), |_| false).0;
+    cluster.fence(1, true);
+    let mut outcome = cluster.apply(placed);
+    let (misplaced, again) = Misplaced::find(command.clone(), &outcome).expect("one is on 1");
+    assert_eq!(again, Command::CreateTopics(vec![topic(2, "t", 2, 1)]));
+    misplaced.merge(&mut outcome, cluster.apply(avoid_cordoned(&cluster.0, again, |_| false).0));
+    let Outcome::TopicsCreated(results) = &outcome else { panic!("{outcome:?}") };
+    assert_eq!(Vec::from_iter(results.iter().flatten().map(|it| &it.name)), ["a", "t"]);
+    assert!(Misplaced::find(command, &outcome).is_none() && cluster.replicas() == [2]);
+}
+
+#[test]
+fn a_topic_is_new_for_15_minutes_and_a_later_creation_drops_its_time() {
+    let mut cluster = Cluster::of_size(1, MetadataLevel::V11);
+    let mut create = |number, name, now_ms| {
+        let command = Command::CreateTopics(vec![topic(number, name, 1, 1)]);
+        let guards = creation_times::changes(&cluster.0, &command, now_ms);
+        cluster.apply(Extension::Guarded(GuardedCommand { guards, command }));
+        let is_new = |number| creation_times::is_new(&cluster.0, id(number), now_ms);
+        ([1, 2, 3].map(is_new), cluster.0.records(creation_times::KIND).count())
+    };
+    assert_eq!(create(1, "a", 0), ([true, false, false], 1));
+    assert_eq!(create(2, "a", 899_999), ([true, false, false], 1));
+    assert_eq!(create(3, "c", 900_000), ([false, false, true], 1));
 }

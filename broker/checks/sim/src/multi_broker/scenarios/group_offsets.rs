@@ -105,6 +105,22 @@ fn a_topic_that_was_just_created_under_a_group_starts_at_0_on_a_single_broker() 
 }
 
 #[test]
+fn a_topic_stays_new_for_its_15_minutes_across_a_crash_of_the_coordinator() {
+    let mut brokers = Brokers::new(Options::seed(0), 1);
+    brokers.start();
+    create(&mut brokers, 1);
+    assert_eq!(first_offset(&mut brokers, GROUP, TOPIC), None);
+    ["soon", "late"].into_iter().for_each(|name| create_later(&mut brokers, name));
+    skip_time(&mut brokers, 10 * 60_000);
+    brokers.crash(1, CrashKind::Power);
+    brokers.start();
+    assert_eq!(first_offset(&mut brokers, GROUP, "soon"), Some(0));
+    assert_eq!(first_offset(&mut brokers, "younger", "soon"), None);
+    brokers.simulation.run_for(Duration::from_secs(5 * 60));
+    assert_eq!(first_offset(&mut brokers, GROUP, "late"), None);
+}
+
+#[test]
 fn an_offset_expires_once_a_record_after_it_is_deleted() {
     let mut brokers = committed(0);
     skip_time(&mut brokers, 30 * DAY_MS);

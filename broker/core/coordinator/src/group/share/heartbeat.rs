@@ -69,6 +69,7 @@ pub fn heartbeat(
     let (member_id, epoch) = (request.member_id.as_str(), request.member_epoch);
     let (identity, joins) = (Identity { member_id, instance_id: None, epoch }, epoch == JOIN_EPOCH);
     events::write(groups, &request.group_id, joins, now, |group: &mut ShareGroup, cx| {
+        group.kind.partitions.recall_awaited(&group.kind.subscriptions, cx);
         if epoch == LEAVE_EPOCH {
             return group.leave(identity, cx).map(|()| (HeartbeatResponse::left(epoch), None));
         }

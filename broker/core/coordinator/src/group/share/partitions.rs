@@ -59,6 +59,8 @@ pub(super) struct StatePartitions {
     topics: BTreeMap<TopicId, TopicState>,
     /// The subscribed names that no topic had when they were last compared.
     awaited: BTreeSet<String>,
+    /// Whether this coordinator has looked at the subscriptions that it loaded.
+    has_recalled: bool,
     /// The deadline of the change in progress. Changes never overlap.
     busy_until: Option<Instant>,
     /// No subscribed partition lacked state when they were last compared.
@@ -81,6 +83,20 @@ impl StatePartitions {
     pub(super) fn all(&self) -> Partitions {
         let known = self.topics.iter().filter(|(_, state)| state.known_count > 0);
         known.map(|(id, state)| (*id, (0..state.known_count).collect())).collect()
+    }
+
+    /// The awaited names are not stored. So a new topic without state counts as awaited if members
+    /// had subscribed to it at the previous coordinator. Call it before a subscription changes.
+    pub(super) fn recall_awaited(&mut self, subscriptions: &Subscriptions, cx: &Context<'_>) {
+        if std::mem::replace(&mut self.has_recalled, true) {
+            return;
+        }
+        let is_new = |id| cx.metadata.is_new(id, cx.now.wall_clock_ms);
+        let awaited = subscriptions.names().filter(|name| {
+            let topic = cx.metadata.topic(name);
+            topic.is_none_or(|it| self.initialized_count(it.id) == 0 && is_new(it.id))
+        });
+        self.awaited = awaited.map(str::to_owned).collect();
     }
 
     /// Starts the change that the subscribed topics need, if any.

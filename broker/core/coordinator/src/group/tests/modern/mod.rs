@@ -36,6 +36,7 @@ struct Cluster {
     settings: Settings,
     batch_bytes_max: usize,
     stores_origins: bool,
+    has_new_topics: bool,
 }
 
 impl Metadata for Cluster {
@@ -50,6 +51,10 @@ impl Metadata for Cluster {
 
     fn topic_by_id(&self, id: TopicId) -> Option<Topic<'_>> {
         self.topic(self.topics.keys().find(|name| topic_id(name) == id)?)
+    }
+
+    fn is_new(&self, _: TopicId, _: i64) -> bool {
+        self.has_new_topics
     }
 
     /// Patterns are prefixes here.
@@ -132,6 +137,7 @@ impl World {
             settings,
             batch_bytes_max: 1 << 20,
             stores_origins: false,
+            has_new_topics: false,
         };
         let mut world = Self { shell: Shell::new(), cluster };
         world.change(|_| ());

@@ -114,6 +114,26 @@ fn a_topic_that_is_created_after_the_subscription_starts_at_its_first_record() {
 }
 
 #[test]
+fn an_awaited_topic_starts_at_its_first_record_after_a_failover_while_it_is_new() {
+    for (is_new, start) in [(true, 0), (false, -1)] {
+        let mut world = World::new();
+        world.change(|cluster| cluster.topics.remove(TOPIC));
+        assert_eq!(beat(&mut world, "ann", 0), Ok((0, None)));
+        world.change(|cluster| cluster.topics.insert(TOPIC, 1));
+        world.change(|cluster| cluster.has_new_topics = is_new);
+        world.fail_over();
+        assert_eq!(next_change(&mut world).initialize, [(topic_id(TOPIC), 0, start)]);
+    }
+}
+
+#[test]
+fn a_new_topic_that_nobody_awaited_follows_the_reset_policy() {
+    let mut world = World::new();
+    world.change(|cluster| (cluster.topics.insert(TOPIC, 1), cluster.has_new_topics = true));
+    assert_eq!(next_change(&mut world).initialize, [(topic_id(TOPIC), 0, -1)]);
+}
+
+#[test]
 fn a_group_is_deleted_after_its_state_and_never_expires() {
     let mut world = initialized();
     assert_eq!(begin_deletion(&mut world), Err(ErrorCode::NON_EMPTY_GROUP));

@@ -7,6 +7,7 @@ mod batch_check;
 pub(crate) mod cold_pages;
 mod direct_queue;
 pub(crate) mod entries;
+mod header_check;
 mod index;
 pub(crate) mod max_timestamps;
 mod offset_index;
@@ -41,7 +42,7 @@ pub(crate) use direct_queue::DirectQueue;
 use index::SearchCache;
 pub(crate) use index::{Index, IndexEntry, last as last_entry};
 pub(crate) use offset_index::{OffsetEntry, can_hold};
-use pages::{Distrust, SegmentPages};
+use pages::SegmentPages;
 pub(crate) use reader::{
     HeaderWindow, Located, ReadBatches, ReadRequest, Source, batch_bytes, first_as_new_as,
     header_at, header_of, headers_near, is_index_fault, largest_from, locate,
@@ -170,8 +171,8 @@ pub(crate) struct Segment {
     pub(crate) damage: Vec<DamagedRange>,
     /// From its first read on.
     pub(crate) pages: Option<Arc<SegmentPages>>,
-    /// What `pages` is told at the next read.
-    pub(crate) distrust: Distrust,
+    /// Its length when the log was loaded. Nobody knows who read those bytes into the page cache.
+    pub(crate) loaded_len: u64,
 }
 
 impl Segment {
@@ -201,7 +202,7 @@ impl Segment {
             files: Some(files),
             damage: Vec::new(),
             pages: None,
-            distrust: Distrust::new(now_ms),
+            loaded_len: 0,
         }
     }
 
@@ -237,7 +238,7 @@ impl Segment {
             files: None,
             damage: Vec::new(),
             pages: None,
-            distrust: Distrust::new(0),
+            loaded_len: 0,
         }
     }
 

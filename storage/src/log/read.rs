@@ -203,16 +203,11 @@ fn source_of(log: &Log, base: Offset, files: Files, offset: Offset) -> Option<So
     let segment = &mut state.segments[index];
     // A move to another log directory has made new files.
     let moved = segment.pages.take_if(|pages| pages.path.parent() != Some(state.dir.as_ref()));
-    if moved.is_some() {
-        segment.distrust.add(0..segment.len);
-    }
+    let unchecked_len = if moved.is_some() { segment.len } else { segment.loaded_len };
     let pages = segment.pages.get_or_insert_with(|| {
         let cold = log.0.manager().0.cold_pages.clone();
-        Arc::new(SegmentPages::new(&FileKind::Segment.path(&state.dir, base), cold))
+        Arc::new(SegmentPages::new(&FileKind::Segment.path(&state.dir, base), cold, unchecked_len))
     });
-    if let Some(range) = segment.distrust.take(segment.len, log.0.reactor.wall_clock_ms()) {
-        pages.distrust(range);
-    }
     let pages = Some((log.0.reactor.clone(), pages.clone()));
     let mut lengths = state.segments[index..].iter().map(|segment| segment.len);
     let enough = state.segments[index].len + TAIL_BYTES;

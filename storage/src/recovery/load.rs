@@ -613,7 +613,7 @@ impl Recovery<'_> {
             times.truncate(first);
             times.add(first, (log_start, first), self.config, self.now_ms);
         }
-        self.segments.iter_mut().for_each(|segment| segment.distrust.add(0..segment.len));
+        self.segments.iter_mut().for_each(|segment| segment.loaded_len = segment.len);
         let loaded = Loaded {
             segments: self.segments,
             offsets: Offsets {

@@ -22,6 +22,31 @@ pub(crate) struct Expected {
     pub(crate) epochs: Vec<(LeaderEpoch, Offset)>,
 }
 
+impl Expected {
+    /// Checks what the checksum leaves out, in the header at `position`. The previous batch has
+    /// ended before `next_offset`, which moves behind this one.
+    pub(super) fn check_header(
+        &self,
+        header: &[u8; BatchHeader::LEN],
+        position: u64,
+        next_offset: &mut Offset,
+    ) -> io::Result<Located> {
+        let batch = Located::parse(header, position, self.end)?.expect("the header is complete");
+        if position == self.first.position && batch != self.first {
+            return Err(damaged(position, "changed between two reads"));
+        }
+        batch.follows(next_offset)?;
+        if *next_offset > self.next_offset {
+            return Err(damaged(position, "has an offset that overlaps a later batch"));
+        }
+        let recorded = self.epochs.iter().rfind(|(_, start)| *start <= batch.last);
+        if recorded.is_some_and(|(epoch, _)| *epoch != batch.epoch && *epoch > LeaderEpoch::NONE) {
+            return Err(damaged(position, "has a wrong leader epoch"));
+        }
+        Ok(batch)
+    }
+}
+
 /// How far a check has come.
 #[derive(Clone)]
 pub(super) struct BatchCheck {
@@ -35,7 +60,7 @@ pub(super) struct BatchCheck {
     crc: u32,
     next_offset: Offset,
     /// What `next_offset` was at `intact_end`.
-    intact_offset: Offset,
+    pub(super) intact_offset: Offset,
 }
 
 impl BatchCheck {
@@ -98,19 +123,7 @@ impl BatchCheck {
     }
 
     fn begin_batch(&mut self, expected: &Expected) -> io::Result<()> {
-        let batch = Located::parse(&self.header, self.intact_end, expected.end)?;
-        let batch = batch.expect("the header is complete");
-        if batch.position == expected.first.position && batch != expected.first {
-            return Err(damaged(batch.position, "changed between two reads"));
-        }
-        batch.follows(&mut self.next_offset)?;
-        if self.next_offset > expected.next_offset {
-            return Err(damaged(batch.position, "has an offset that overlaps a later batch"));
-        }
-        let recorded = expected.epochs.iter().rfind(|(_, start)| *start <= batch.last);
-        if recorded.is_some_and(|(epoch, _)| *epoch != batch.epoch && *epoch > LeaderEpoch::NONE) {
-            return Err(damaged(batch.position, "has a wrong leader epoch"));
-        }
+        let batch = expected.check_header(&self.header, self.intact_end, &mut self.next_offset)?;
         self.batch_end = batch.position + batch.len;
         self.crc = crc_append(0, &self.header[BatchHeader::ATTRIBUTES..]);
         Ok(())

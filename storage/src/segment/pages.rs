@@ -23,41 +23,6 @@ const FIRST_WINDOW_FACTOR: u64 = 4;
 /// How many ranges a set tells apart. Beyond that, it also takes the smallest gap between them.
 const RANGES_MAX: usize = 64;
 
-/// How long bytes stay trusted after they were written through the page cache, or checked. Later
-/// the kernel may have dropped them, and a backup may have read them from the drive again. A
-/// client's own check would not notice a damaged offset, which the CRC leaves out.
-const TRUST_MS: u64 = 10 * 60_000;
-
-/// The bytes of a segment that another program may have read from the drive since its last read.
-pub(crate) struct Distrust {
-    /// It may span trusted bytes.
-    range: Option<Range<u64>>,
-    /// Nothing that is trusted was written or checked before this time.
-    trusted_since_ms: i64,
-}
-
-impl Distrust {
-    pub(crate) fn new(now_ms: i64) -> Self {
-        Self { range: None, trusted_since_ms: now_ms }
-    }
-
-    pub(crate) fn add(&mut self, added: Range<u64>) {
-        if !added.is_empty() {
-            let range = self.range.get_or_insert(added.clone());
-            *range = range.start.min(added.start)..range.end.max(added.end);
-        }
-    }
-
-    /// Returns the bytes, in a segment of `len` bytes, and forgets them.
-    pub(crate) fn take(&mut self, len: u64, now_ms: i64) -> Option<Range<u64>> {
-        if now_ms.abs_diff(self.trusted_since_ms) >= TRUST_MS {
-            self.trusted_since_ms = now_ms;
-            self.add(0..len);
-        }
-        self.range.take()
-    }
-}
-
 /// See the module.
 pub(crate) struct SegmentPages {
     pub(crate) path: Arc<Path>,
@@ -93,13 +58,12 @@ pub(crate) struct CachedRead {
 }
 
 impl SegmentPages {
-    pub(crate) fn new(path: &Path, cold: (ColdPages, u64)) -> Self {
-        Self { path: path.into(), cold, state: SharedCell::default() }
-    }
-
-    /// Has the next reader of `range` check it.
-    pub(crate) fn distrust(&self, range: Range<u64>) {
-        self.state.with(|state| state.unchecked.insert(range));
+    pub(crate) fn new(path: &Path, cold: (ColdPages, u64), unchecked_len: u64) -> Self {
+        let pages = Self { path: path.into(), cold, state: SharedCell::default() };
+        if unchecked_len > 0 {
+            pages.state.with(|state| state.unchecked.insert(0..unchecked_len));
+        }
+        pages
     }
 
     /// Like [`File::read_cached`], and notes what the drive reads. That includes the missing bytes,

@@ -1,8 +1,9 @@
 //! Reads a span piece by piece, on the shard that sends it, as its socket takes it.
 //!
-//! Cached bytes that are not known to be unchecked (`pages.rs`) are returned as ranges of the file.
-//! All others are returned only once their whole batch is checked, because kafka-go gives its
-//! application records as they arrive. A batch that is larger than a piece is therefore read twice.
+//! Cached bytes that are not known to be unchecked (`pages.rs`) are returned as ranges of the file,
+//! once their headers are checked (`header_check.rs`). All others are returned only once their
+//! whole batch is checked, because kafka-go gives its application records as they arrive. A batch
+//! that is larger than a piece is therefore read twice.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -13,6 +14,7 @@ use ringlane_batch::{BatchHeader, Offset};
 use ringlane_reactor::{File, FileRange, Reactor, ReadBudget};
 
 use super::batch_check::{BatchCheck, Expected};
+use super::header_check::HeaderCheck;
 use super::pages::{CachedRead, SegmentPages};
 
 /// A batch of this size is a piece of its own, since the beginning of a batch that ends a piece is
@@ -50,6 +52,7 @@ pub struct SpanReader {
     check: BatchCheck,
     /// The check as it was at the beginning of a batch, not after `position`.
     previous_check: BatchCheck,
+    headers: HeaderCheck,
     /// The positions of the last batch whose header was read.
     known_batch: Range<u64>,
 }
@@ -75,6 +78,7 @@ impl SpanReader {
             (pages.has_unchecked(position..expected.end), check.clone());
         let known_batch = position..position + expected.first.len;
         Self {
+            headers: HeaderCheck::new(&expected),
             range,
             expected,
             pages,
@@ -214,16 +218,19 @@ impl SpanReader {
         Ok(range.map_or(SpanPiece::Copied(bytes), SpanPiece::Cached))
     }
 
-    /// Returns the next `len` bytes if they are cached and need no check.
-    async fn trusted_range(&self, file: &File, len: usize) -> io::Result<Option<FileRange>> {
+    /// Returns the next `len` bytes if they are cached, and only their headers need a check.
+    async fn trusted_range(&mut self, file: &File, len: usize) -> io::Result<Option<FileRange>> {
         let at = self.position;
+        self.headers.skip(&self.check);
         // The look at the page cache can start readahead, and another reader can meanwhile.
         let is_trusted = || !self.pages.has_unchecked(at..at + len as u64);
         for _ in 0..LOCK_WAITS_MAX {
             if !is_trusted() {
                 break;
             }
-            if let Some(range) = file.range(at, len)? {
+            if let Some(range) = file.range(at, len)?
+                && self.headers.reach(at + len as u64, file, &self.expected)?
+            {
                 return Ok(is_trusted().then_some(range));
             }
             if file.try_has_pages(at, len) != Some(true) {

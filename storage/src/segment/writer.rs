@@ -203,12 +203,7 @@ impl Segment {
     /// Ends a direct write. `remainder` is what it left out, and `None` if it failed.
     pub(crate) fn end_direct_write(&mut self, remainder: Option<Bytes>) {
         match remainder {
-            Some(remainder) => {
-                let start = self.file_len();
-                self.direct_queue.end_write(remainder);
-                // Only the drive can bring these bytes into the page cache.
-                self.distrust.add(start..self.file_len());
-            }
+            Some(remainder) => self.direct_queue.end_write(remainder),
             None => self.direct_queue.fail_write(),
         }
     }

@@ -3,10 +3,9 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 use std::{io, iter};
 
-use ringlane_batch::{Offset, stamp};
+use ringlane_batch::{BatchBuilder, BatchFields, Codec, Offset, TimestampMs, stamp};
 use ringlane_reactor::sim::Options;
 use ringlane_reactor::{AddressReservation, OpenOptions, Reactor, Stream};
 use ringlane_storage::{
@@ -191,23 +190,51 @@ fn damage_that_the_page_cache_has_from_before_the_log_was_opened_is_not_sent() {
     });
 }
 
+/// Takes all of `span` in the largest pieces, with zero copy.
+async fn drain(reactor: &Reactor, mut span: SpanReader) -> io::Result<()> {
+    while !span.is_empty() {
+        let len = match span.peek(reactor, 1 << 20, true).await? {
+            SpanPiece::Copied(bytes) => bytes.len(),
+            SpanPiece::Cached(range) => range.len(),
+        };
+        span.advance(len);
+    }
+    Ok(())
+}
+
+/// A client's own check would not notice these, because the CRC leaves them out.
 #[test]
-fn a_damaged_offset_that_another_program_has_cached_is_not_sent_ten_minutes_after_a_check() {
-    let (mut simulation, host) = world(Options::seed(1));
-    let path = dir().join(format!("{:020}.log", 0));
-    simulation.block_on(host, move |reactor| async move {
-        let (log, ends) = (written(&reactor, 100, 1).await, connection(&reactor).await);
-        let span = whole_segment(&log, 0).await.expect("a span");
-        let intact = sent(&reactor, &ends, span, true).await.expect("a good disk");
-        reactor.sleep(Duration::from_secs(10 * 60)).await;
-        // To the log, a write is the same as a backup's read of a damaged block.
-        let file = reactor.disk().open(&path, OpenOptions::WRITE).await.expect("it is there");
-        let second_batch = batch(1).len() as u64;
-        file.write_at(&4_i64.to_be_bytes(), second_batch).expect("a good disk");
-        let (span, mut got) = (whole_segment(&log, 0).await.expect("a span"), Vec::new());
-        assert!(send(&reactor, &ends, span, true, &mut got).await.is_err());
-        assert!(intact.starts_with(&got));
-    });
+fn a_damaged_offset_or_epoch_that_another_program_has_cached_fails_its_span() {
+    // The last bytes of the base offset, which is 2, and of the leader epoch.
+    let damages = [(7, 0), (7, 4), (15, 99)];
+    // The headers of small batches are read together, and those of large ones singly.
+    let cases = [10, 5000].into_iter().flat_map(|bytes| iter::repeat(bytes).zip(damages));
+    // The seed decides which reads find their pages cached.
+    for (seed, (value_bytes, (field, damage))) in (0..120).zip(cases.cycle()) {
+        let (mut simulation, host) = world(Options::seed(seed));
+        simulation.block_on(host, move |reactor| async move {
+            let config = LogConfig { segment_bytes: 1 << 20, index_interval_bytes: 300, ..small() };
+            let log = create(&reactor, config).await;
+            let mut builder = BatchBuilder::new(Codec::None);
+            builder.append(TimestampMs(1), None, Some(&vec![7; value_bytes]), &[]);
+            let batch = builder.finish(&BatchFields::default()).to_vec();
+            for _ in 0..8 {
+                append(&log, batch.clone()).await;
+            }
+            durable(&log).await;
+            log.checkpoint().await.expect("a good disk");
+            let span = whole_segment(&log, 0).await.expect("a span");
+            drain(&reactor, span).await.expect("a good disk");
+            // To the log, a write is the same as a backup's read of a damaged block.
+            let path = dir().join(format!("{:020}.log", 0));
+            let file = reactor.disk().open(&path, OpenOptions::WRITE).await.expect("it is there");
+            file.write_at(&[damage], 2 * batch.len() as u64 + field).expect("a good disk");
+            let span = whole_segment(&log, 0).await.expect("its first batch is intact");
+            let error = drain(&reactor, span).await.err().map(|error| error.kind());
+            assert_eq!(error, Some(io::ErrorKind::InvalidData), "seed {seed}");
+            assert_eq!(whole_segment(&log, 0).await.err(), Some(NoSpan::Fault));
+        });
+    }
 }
 
 #[test]

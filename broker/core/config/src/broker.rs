@@ -500,8 +500,8 @@ settings! {
          rest.";
     fixed fetch_zero_copy_min_bytes: i32 = 65_536, "ringlane.fetch.zero.copy.min.bytes", within(-1, i32::MAX),
         "Fetches of at least this many bytes of a partition are sent from the page cache with zero \
-         copy. For clients that check CRCs, the broker then verifies only what it reads from the \
-         disk. -1 disables zero copy.";
+         copy. For clients that check CRCs, the broker then verifies only batch headers, and \
+         what it reads from the disk. -1 disables zero copy.";
     fixed fetch_stream_min_bytes: i32 = 65_536, "ringlane.fetch.stream.min.bytes", within(0, i32::MAX),
         "Fetches of at least this many bytes of a partition are read while the response is sent, \
          also without zero copy. A read that fails then closes the connection.";

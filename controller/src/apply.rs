@@ -21,7 +21,6 @@ mod unclean;
 use std::collections::BTreeMap;
 
 pub use elections::{AFTER_CRASH, AFTER_STOP, BEGAN};
-pub(crate) use records::RECORDS_BYTES_MAX;
 pub(crate) use scope::partitions_visited;
 
 use crate::command::Command;

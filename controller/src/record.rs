@@ -106,8 +106,8 @@ impl RecordKind {
     pub const WEBHOOK_ENDPOINTS: Self = Self(66);
     /// By prefix: a revision (u64), and then the rule for topics as JSON.
     pub const TOPIC_RULES: Self = Self(67);
-    /// By big-endian time of creation and topic id: empty markers of the newest topics.
-    pub(crate) const CREATION_TIMES: Self = Self(68);
+    /// By topic id: empty markers of the topics that clients have created lately.
+    pub(crate) const NEW_TOPICS: Self = Self(68);
 }
 
 /// The value of a record.
@@ -231,27 +231,32 @@ impl Records {
         table.map(|(key, value)| (&**key, &**value))
     }
 
-    /// Returns roughly the memory that the records take.
+    /// Returns roughly the memory that the records take, without the marks of new topics.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
 
     pub(crate) fn put(&mut self, kind: RecordKind, key: Vec<u8>, value: RecordValue) {
         self.remove(kind, &key);
-        self.bytes += size(&key, &value);
+        self.bytes += counted_size(kind, &key, &value);
         Arc::make_mut(self.tables.entry(kind).or_default()).insert(key.into(), Arc::new(value));
     }
 
     pub(crate) fn remove(&mut self, kind: RecordKind, key: &[u8]) {
         let Some(table) = self.tables.get_mut(&kind) else { return };
         let Some(value) = table.get(key) else { return };
-        self.bytes -= size(key, value);
+        self.bytes -= counted_size(kind, key, value);
         Arc::make_mut(table).remove(key);
         // An image that was read from a snapshot has no empty tables, and must compare equal.
         if table.is_empty() {
             self.tables.remove(&kind);
         }
     }
+}
+
+/// The topics bound the number of their marks, which must never cause a creation to be refused.
+fn counted_size(kind: RecordKind, key: &[u8], value: &RecordValue) -> usize {
+    if kind == RecordKind::NEW_TOPICS { 0 } else { size(key, value) }
 }
 
 fn size(key: &[u8], value: &RecordValue) -> usize {

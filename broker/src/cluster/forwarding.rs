@@ -7,7 +7,7 @@ use std::time::Duration;
 use ringlane_admin::Mode;
 use ringlane_controller::{
     ClusterImage, Command, CommandError, Controller, ControllerError, CreatedTopic, Extension,
-    GuardedCommand, Misplaced, Outcome, RecordChange, avoid_cordoned, creation_times,
+    GuardedCommand, Misplaced, Outcome, RecordChange, avoid_cordoned, new_topics,
 };
 
 use crate::coordinator::internal_topic;
@@ -76,8 +76,7 @@ async fn place_and_submit(
     let is_internal =
         |name: &str| internal_topic(name).is_some() || name == ringlane_registry::TOPIC;
     let (command, errors) = avoid_cordoned(&controller.image(), command, is_internal);
-    let now_ms = shard.reactor.wall_clock_ms();
-    guards.extend(creation_times::changes(&controller.image(), &command, now_ms));
+    guards.extend(new_topics::marks(&controller.image(), &command));
     let outcome = match (mode, on_failover) {
         (Mode::Validate, _) => controller.validate(&command),
         (Mode::Carry, OnFailover::Fail) => submit_once(controller, command, guards).await?,

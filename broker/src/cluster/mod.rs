@@ -18,6 +18,7 @@ pub(crate) mod liveness;
 mod log_ends;
 mod logs;
 pub(crate) mod mirroring;
+mod new_topics;
 pub(crate) mod nodes;
 mod opening;
 mod placing;
@@ -49,6 +50,7 @@ use crate::shard::{CONTROLLER_SHARD, Shard};
 
 pub(crate) use internal_topics::grow_internal_topics;
 pub(crate) use log_ends::report_log_ends;
+pub(crate) use new_topics::unmark_old_topics;
 pub(crate) use recreating::recreate_log;
 pub(crate) use ringlane_admin::{ControllerUnavailable, Mode};
 pub(crate) use unsynced::confirm_synced_topics;
@@ -76,7 +78,7 @@ pub(crate) async fn publish(shard: Rc<Shard>) {
         // All shards have the same image here, so they can share one comparison.
         let before = shard.image.current();
         let deltas = compare(&shard, &before, &image, |_| true).await;
-        shard.cluster.new_topics.note(&shard.reactor, &image, &deltas);
+        shard.cluster.new_topics.note(&image, shard.reactor.now());
         let shared = deltas.clone();
         let has_new_credentials = credentials::differ(&before, &image);
         let take = move |shard: &Rc<Shard>| {

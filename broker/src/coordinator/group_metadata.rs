@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ringlane_batch::TopicId;
 use ringlane_config::{BrokerConfig, GroupSettings, TopicConfig};
-use ringlane_controller::{ClusterImage, MetadataLevel, creation_times};
+use ringlane_controller::{ClusterImage, MetadataLevel, new_topics};
 use ringlane_coordinator::group::{
     Assignor, GroupType, Metadata, Settings, StreamsSettings, Topic,
 };
@@ -62,8 +62,8 @@ impl Metadata for ImageView {
         self.image.topic_by_id(id).map(view)
     }
 
-    fn is_new(&self, id: TopicId, now_ms: i64) -> bool {
-        creation_times::is_new(&self.image, id, now_ms)
+    fn is_new(&self, id: TopicId) -> bool {
+        new_topics::is_new(&self.image, id)
     }
 
     fn matching_topics(&self, pattern: &str) -> BTreeSet<String> {

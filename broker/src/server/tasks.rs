@@ -116,6 +116,7 @@ tasks! {
     "requested moves"     Shard0 Background  Serving   AfterHandover requested_moves::resume;
     "clocks"              Shard0 Background  Serving   AfterHandover cluster::clocks::watch;
     "internal topics"     Shard0 Background  Serving   AfterHandover cluster::grow_internal_topics;
+    "new topics"          Shard0 Background  Serving   AfterHandover cluster::unmark_old_topics;
     "growing topics"      Shard0 Background  Serving   AfterHandover balancing::grow_topics;
     "synced topics"       Shard0 Controller  Serving   AfterHandover cluster::confirm_synced_topics;
 }

@@ -6,7 +6,7 @@ use crate::outcome::{CommandError, Outcome};
 use crate::record::{Precondition, RecordChange};
 
 /// Every node holds all records in memory and writes them into each snapshot.
-pub(crate) const RECORDS_BYTES_MAX: usize = 64 << 20;
+const RECORDS_BYTES_MAX: usize = 64 << 20;
 
 /// Makes all of `changes`, in order, or none.
 pub(super) fn alter(image: &mut ClusterImage, changes: &[RecordChange]) -> Outcome {

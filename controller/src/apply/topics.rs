@@ -9,7 +9,7 @@ use crate::features::MetadataLevel;
 use crate::image::{BrokerId, ClusterImage, Topic};
 use crate::outcome::{CommandError, CreatedTopic};
 use crate::record::RecordKind;
-use crate::{default_factor, deleted_ids, placement, slack, topic_name};
+use crate::{default_factor, deleted_ids, new_topics, placement, slack, topic_name};
 
 /// Creates what can be created; each topic is answered by itself.
 pub(super) fn create_all(
@@ -17,7 +17,9 @@ pub(super) fn create_all(
     topics: &[NewTopic],
 ) -> Vec<Result<CreatedTopic, CommandError>> {
     let mut placer = Placer::new(image);
-    topics.iter().map(|topic| create(image, &mut placer, topic)).collect()
+    let results = topics.iter().map(|topic| create(image, &mut placer, topic)).collect();
+    topics.iter().for_each(|topic| new_topics::unmark_if_absent(image, topic.id));
+    results
 }
 
 fn create(
@@ -138,6 +140,7 @@ pub(super) fn delete(image: &mut ClusterImage, id: TopicId) -> Result<String, Co
     assert!(image.topic(&topic.name).is_none(), "the name is free again");
     image.records.remove(RecordKind::GROWN_TOPICS, &id.0);
     default_factor::unmark(image, id);
+    new_topics::unmark_if_absent(image, id);
     if image.metadata_level() >= MetadataLevel::V11 {
         deleted_ids::add(&mut image.records, id);
     }

@@ -1,55 +1,49 @@
-//! When this broker learned of the topics that were created lately. A group that is older than such
-//! a topic reads it from offset 0 (`origins.rs` of the coordinator).
-//!
-//! The stored times come from other brokers' clocks, so they cannot tell which of the two is older.
+//! When this broker learned of the topics that are marked as new. A group that is older than such a
+//! topic reads it from offset 0 (`origins.rs` of the coordinator).
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
+use std::time::Duration;
 
 use ringlane_batch::TopicId;
-use ringlane_controller::creation_times::{self, NEW_FOR};
-use ringlane_controller::{ClusterImage, RecordTable, TopicDelta};
+use ringlane_controller::{ClusterImage, RecordTable, new_topics};
 use ringlane_coordinator::group::CreationTimes;
-use ringlane_reactor::{Instant, Reactor};
-use ringlane_sorted::SortedMap;
+use ringlane_reactor::Instant;
+
+/// Java and librdkafka look for new topics every five minutes, and sarama every ten. A group that
+/// subscribes later has not waited for the topic, and may not want its history.
+const NEW_FOR: Duration = Duration::from_secs(15 * 60);
 
 /// It has at most one entry for each topic of the cluster.
 #[derive(Default)]
 pub(crate) struct NewTopics {
-    topics: RefCell<SortedMap<TopicId, NewTopic>>,
-    /// The stored times that it has taken in.
+    learned: RefCell<CreationTimes>,
+    /// The marks that it has taken in.
     seen: RefCell<RecordTable>,
-    swept_at: Cell<Option<Instant>>,
-}
-
-struct NewTopic {
-    learned_at: Instant,
-    new_until: Instant,
 }
 
 impl NewTopics {
-    /// Takes in the next image, which differs from the last in `deltas`.
-    pub(crate) fn note(&self, reactor: &Reactor, image: &ClusterImage, deltas: &[TopicDelta]) {
-        let (mut topics, now) = (self.topics.borrow_mut(), reactor.now());
-        if self.swept_at.get().is_none_or(|at| now >= at + NEW_FOR) {
-            self.swept_at.set(Some(now));
-            topics.retain(|_, topic| now < topic.new_until);
-        }
-        for deleted in deltas.iter().filter(|delta| delta.new.is_none()) {
-            topics.remove(&deleted.id);
-        }
-        let table = image.record_table(creation_times::KIND);
+    /// Takes in the next image.
+    pub(crate) fn note(&self, image: &ClusterImage, now: Instant) {
+        let (mut learned, table) =
+            (self.learned.borrow_mut(), image.record_table(new_topics::KIND));
         let earlier = self.seen.replace(table.clone());
-        for (id, created_ms) in creation_times::added(&table, &earlier) {
-            if image.topic_by_id(id).is_some() && !topics.contains_key(&id) {
-                let left = creation_times::time_left(created_ms, reactor.wall_clock_ms());
-                topics.insert(id, NewTopic { learned_at: now, new_until: now + left });
-            }
+        for id in new_topics::only_in(&earlier, &table) {
+            learned.remove(&id);
         }
+        learned.extend(new_topics::only_in(&table, &earlier).map(|id| (id, now)));
     }
 
-    pub(crate) fn among(&self, ids: &[TopicId], now: Instant) -> CreationTimes {
-        let topics = self.topics.borrow();
-        let known = ids.iter().filter_map(|id| Some((*id, topics.get(id)?)));
-        known.filter(|(_, it)| now < it.new_until).map(|(id, it)| (id, it.learned_at)).collect()
+    /// Returns those of `topics` that are still new.
+    pub(crate) fn among(&self, topics: &[TopicId], now: Instant) -> CreationTimes {
+        let learned = self.learned.borrow();
+        let known = topics.iter().filter_map(|id| Some((*id, *learned.get(id)?)));
+        known.filter(|(_, at)| now < *at + NEW_FOR).collect()
+    }
+
+    /// Returns at most `count_max` topics whose marks are due to be removed.
+    pub(crate) fn expired(&self, now: Instant, count_max: usize) -> Vec<TopicId> {
+        let learned = self.learned.borrow();
+        let expired = learned.iter().filter(|(_, at)| now >= **at + NEW_FOR);
+        expired.map(|(id, _)| *id).take(count_max).collect()
     }
 }

@@ -148,8 +148,8 @@ pub trait Metadata: Debug + Send + Sync + UnwindSafe + RefUnwindSafe {
         None
     }
 
-    /// Returns whether a topic was created in the last minutes. This may be slow.
-    fn is_new(&self, _id: TopicId, _now_ms: i64) -> bool {
+    /// Returns whether a topic was created in the last minutes.
+    fn is_new(&self, _id: TopicId) -> bool {
         false
     }
 

@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::{
-    ALL_CORDONED, GuardedCommand, MIN_IN_SYNC_UNSET, Misplaced, avoid_cordoned, creation_times,
-    default_factor,
+    ALL_CORDONED, GuardedCommand, MIN_IN_SYNC_UNSET, Misplaced, avoid_cordoned, default_factor,
+    new_topics,
 };
 
 const MINIMUM: &str = "min.insync.replicas";
@@ -169,16 +169,22 @@ fn a_topic_that_was_placed_on_a_broker_just_before_it_was_fenced_is_placed_again
 }
 
 #[test]
-fn a_topic_is_new_for_15_minutes_and_a_later_creation_drops_its_time() {
+fn every_created_topic_is_marked_as_new_even_if_the_records_are_full() {
     let mut cluster = Cluster::of_size(1, MetadataLevel::V11);
-    let mut create = |number, name, now_ms| {
-        let command = Command::CreateTopics(vec![topic(number, name, 1, 1)]);
-        let guards = creation_times::changes(&cluster.0, &command, now_ms);
+    let filler = RecordValue { version: 0, bytes: vec![0; 64 << 20] };
+    cluster.0.records.put(RecordKind::ACLS, vec![1], filler);
+    let create = |cluster: &mut Cluster, topics| {
+        let command = Command::CreateTopics(topics);
+        let guards = new_topics::marks(&cluster.0, &command);
         cluster.apply(Extension::Guarded(GuardedCommand { guards, command }));
-        let is_new = |number| creation_times::is_new(&cluster.0, id(number), now_ms);
-        ([1, 2, 3].map(is_new), cluster.0.records(creation_times::KIND).count())
     };
-    assert_eq!(create(1, "a", 0), ([true, false, false], 1));
-    assert_eq!(create(2, "a", 899_999), ([true, false, false], 1));
-    assert_eq!(create(3, "c", 900_000), ([false, false, true], 1));
+    let marked = |cluster: &Cluster| [1, 2, 3].map(|it| new_topics::is_new(&cluster.0, id(it)));
+    create(&mut cluster, vec![topic(1, "a", 1, 1), topic(2, "a", 1, 1), topic(3, "c", 1, 1)]);
+    assert_eq!(marked(&cluster), [true, false, true], "a refused topic leaves no mark");
+    create(&mut cluster, vec![topic(1, "a", 1, 1)]);
+    assert_eq!(marked(&cluster), [true, false, true], "a command may be sent twice");
+    cluster.apply(Command::DeleteTopics(vec![id(1)]));
+    assert_eq!(marked(&cluster), [false, false, true]);
+    cluster.apply(Extension::AlterRecords(vec![new_topics::removal(id(3))]));
+    assert_eq!(marked(&cluster), [false; 3]);
 }

@@ -105,18 +105,20 @@ fn a_topic_that_was_just_created_under_a_group_starts_at_0_on_a_single_broker() 
 }
 
 #[test]
-fn a_topic_stays_new_for_its_15_minutes_across_a_crash_of_the_coordinator() {
+fn a_topic_stays_new_across_a_crash_of_the_coordinator_whatever_its_clock_says() {
     let mut brokers = Brokers::new(Options::seed(0), 1);
     brokers.start();
     create(&mut brokers, 1);
     assert_eq!(first_offset(&mut brokers, GROUP, TOPIC), None);
     ["soon", "late"].into_iter().for_each(|name| create_later(&mut brokers, name));
-    skip_time(&mut brokers, 10 * 60_000);
+    skip_time(&mut brokers, DAY_MS);
     brokers.crash(1, CrashKind::Power);
     brokers.start();
     assert_eq!(first_offset(&mut brokers, GROUP, "soon"), Some(0));
     assert_eq!(first_offset(&mut brokers, "younger", "soon"), None);
-    brokers.simulation.run_for(Duration::from_secs(5 * 60));
+    brokers.simulation.run_for(Duration::from_secs(17 * 60));
+    brokers.crash(1, CrashKind::Power);
+    brokers.start();
     assert_eq!(first_offset(&mut brokers, GROUP, "late"), None);
 }
 

@@ -91,10 +91,9 @@ impl StatePartitions {
         if std::mem::replace(&mut self.has_recalled, true) {
             return;
         }
-        let is_new = |id| cx.metadata.is_new(id, cx.now.wall_clock_ms);
         let awaited = subscriptions.names().filter(|name| {
             let topic = cx.metadata.topic(name);
-            topic.is_none_or(|it| self.initialized_count(it.id) == 0 && is_new(it.id))
+            topic.is_none_or(|it| self.initialized_count(it.id) == 0 && cx.metadata.is_new(it.id))
         });
         self.awaited = awaited.map(str::to_owned).collect();
     }

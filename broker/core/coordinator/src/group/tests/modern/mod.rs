@@ -53,7 +53,7 @@ impl Metadata for Cluster {
         self.topic(self.topics.keys().find(|name| topic_id(name) == id)?)
     }
 
-    fn is_new(&self, _: TopicId, _: i64) -> bool {
+    fn is_new(&self, _: TopicId) -> bool {
         self.has_new_topics
     }
 

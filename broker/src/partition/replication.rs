@@ -46,6 +46,13 @@ impl Partition {
         LogSummary::new(start, Some(self.high_watermark().offset()), end, self.log.epochs())
     }
 
+    /// Returns whether `other` is longer than this log, or as long and has deleted more records.
+    /// The start of a tiered log is in the metadata.
+    pub(crate) fn is_behind(&self, other: &LogSummary) -> bool {
+        let starts_later = other.start > self.log_start() && !self.is_tiered();
+        other.end > self.log_end() || other.end == self.log_end() && starts_later
+    }
+
     /// Returns a count that rises by the size of each appended batch while this replica leads.
     pub(crate) fn appended_bytes(&self) -> u64 {
         self.visible_bytes.get().appended()
@@ -117,7 +124,10 @@ impl Partition {
         if let Some(gate) = &*self.append_gate.borrow()
             && divergence.flatten().is_some_and(|found| found != Divergence::LeaderLostRecords)
         {
-            gate.compared_with(subscriber.broker, Some(log.end) >= leader.summary.high_watermark);
+            // Nothing shows whether an empty log that is ahead has the same history.
+            let is_unclear = log.start == log.end && self.is_behind(log);
+            let has_committed = Some(log.end) >= leader.summary.high_watermark && !is_unclear;
+            gate.compared_with(subscriber.broker, has_committed);
             self.changed.notify_all();
         }
         // The high watermark no longer waits for a joining follower that has restarted.

@@ -52,9 +52,9 @@ pub(super) fn protects(
     if fork.is_some() {
         return true;
     }
-    let is_longer = log.end > partition.log_end();
     let must_yield = lost.is_some()
-        || is_longer && must_yield(shard, &image, partition, (follower.broker, is_guarded), log);
+        || partition.is_behind(log)
+            && must_yield(shard, &image, partition, (follower.broker, is_electable), log);
     if must_yield && image.is_eligible(follower.broker) {
         shard.logs.disks.overtaken.borrow_mut().insert(partition.key, log.end);
         hand_over(shard, partition, follower);
@@ -62,15 +62,16 @@ pub(super) fn protects(
     must_yield
 }
 
-/// Returns whether a longer log continues this leader's with records that may be committed.
+/// Returns whether a newer log continues this leader's with changes that may be committed.
 fn must_yield(
     shard: &Shard,
     image: &ClusterImage,
     partition: &Partition,
-    (broker, is_guarded): (BrokerId, bool),
+    (broker, is_electable): (BrokerId, bool),
     log: &LogSummary,
 ) -> bool {
     let own = with_remote_epoch(partition);
+    let is_guarded = !is_electable && !partition.accepts_loss();
     // This leader may have copied its log from one that was restored.
     let lacks_committed =
         log.high_watermark > Some(own.end) && log.start >= own.start && is_guarded;
@@ -78,7 +79,9 @@ fn must_yield(
     let may_lack_committed = is_unverified(shard, partition)
         || partition.is_gated()
         || UnseenLog::all(image, id_of(partition.key)).any(is_unseen);
-    (lacks_committed || may_lack_committed) && continues(log, &own, own.end)
+    // An empty log has no epochs to compare, but only a deletion empties an electable one.
+    let has_deleted_all = is_electable && log.start == own.end && log.end == own.end;
+    (lacks_committed || may_lack_committed) && (has_deleted_all || continues(log, &own, own.end))
 }
 
 /// Returns whether the log still ends where it did when a leader went on without `unseen`.
@@ -164,7 +167,7 @@ fn hand_over(shard: &Shard, partition: &Partition, follower: Subscriber) {
     if shard.logs.disks.transfers.borrow_mut().insert(partition.key, transfer).is_none() {
         let (topic, broker) = (&partition.topic, follower.broker.0);
         info!(%topic, partition = index.0,
-            "broker {broker} has a longer log and takes over as leader"
+            "broker {broker} has a newer log and takes over as leader"
         );
         shard.logs.disks.changed.notify_all();
     }

@@ -131,6 +131,33 @@ fn a_leader_that_waits_serves_no_record_that_was_deleted_after_its_snapshot() {
 }
 
 #[test]
+fn records_that_were_deleted_after_a_snapshot_stay_deleted_whichever_replica_returns_next() {
+    // The snapshot has two records.
+    for (appended, start) in [(0, 1), (0, 2), (1, 3)] {
+        for next in 0..2 {
+            let mut brokers = cluster(2, &[]);
+            put(&mut brokers, "two");
+            brokers.simulation.run_for(SETTLE);
+            let snapshots = REPLICAS.map(|node| Backup::take(&brokers, node));
+            (0..appended).for_each(|_| _ = put(&mut brokers, "three"));
+            let delete = async move |mut it| admin::delete_records(&mut it, TOPIC, 0, start).await;
+            brokers.client(delete).expect("a good network");
+            crash_together(&mut brokers, &REPLICAS);
+            let last = state(&mut brokers).in_sync[0];
+            start_on(&mut brokers, last, &snapshots);
+            brokers.boot(REPLICAS.into_iter().filter(|it| *it != last).nth(next).expect("of two"));
+            brokers.simulation.run_for(SETTLE);
+            brokers.start();
+            brokers.wait_in_sync();
+            let ask =
+                async |mut it| insist(&mut it, async |it| it.start_offset(TOPIC, 0).await).await;
+            assert_eq!(brokers.client(ask), start, "replica {next} of the other two");
+            assert_eq!(put(&mut brokers, "last"), 2 + appended, "no offset is used twice");
+        }
+    }
+}
+
+#[test]
 fn neither_the_last_member_of_the_isr_nor_one_of_the_elr_appends_alone() {
     for min_isr in [1, 2] {
         let mut elected = 0;

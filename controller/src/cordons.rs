@@ -89,9 +89,16 @@ impl Misplaced {
         }
     }
 
-    fn replace<T>(&self, all: &mut [T], new: Vec<T>) {
+    fn replace<T>(&self, all: &mut [Result<T, CommandError>], new: Vec<Result<T, CommandError>>) {
+        let as_automatic = |error| match error {
+            CommandError::InvalidReplicaAssignment(_) => CommandError::InvalidReplicationFactor(
+                "All brokers that are not cordoned are currently fenced or in controlled shutdown."
+                    .to_owned(),
+            ),
+            other => other,
+        };
         let places = all.iter_mut().zip(&self.0).filter(|(_, is_misplaced)| **is_misplaced);
-        places.zip(new).for_each(|((place, _), result)| *place = result);
+        places.zip(new).for_each(|((place, _), result)| *place = result.map_err(as_automatic));
     }
 }
 

@@ -169,6 +169,20 @@ fn a_topic_that_was_placed_on_a_broker_just_before_it_was_fenced_is_placed_again
 }
 
 #[test]
+fn a_topic_for_which_only_a_stopping_broker_is_not_cordoned_lacks_brokers() {
+    let mut cluster = Cluster::of_size(2, MetadataLevel::V11);
+    cluster.set(ConfigResource::Broker(Some(BrokerId(2))), ALL_CORDONED, "true");
+    let (broker, epoch) = cluster.registered(1);
+    cluster.apply(Command::StopBroker { broker, epoch });
+    let command = Command::CreateTopics(vec![topic(1, "t", 1, 1)]);
+    let mut outcome = cluster.apply(avoid_cordoned(&cluster.0, command.clone(), |_| false).0);
+    let (misplaced, again) = Misplaced::find(command, &outcome).expect("it is on 1");
+    misplaced.merge(&mut outcome, cluster.apply(avoid_cordoned(&cluster.0, again, |_| false).0));
+    let Outcome::TopicsCreated(results) = &outcome else { panic!("{outcome:?}") };
+    assert!(matches!(results[..], [Err(CommandError::InvalidReplicationFactor(_))]), "{results:?}");
+}
+
+#[test]
 fn every_created_topic_is_marked_as_new_even_if_the_records_are_full() {
     let mut cluster = Cluster::of_size(1, MetadataLevel::V11);
     let filler = RecordValue { version: 0, bytes: vec![0; 64 << 20] };

@@ -124,8 +124,8 @@ impl Partition {
         if let Some(gate) = &*self.append_gate.borrow()
             && divergence.flatten().is_some_and(|found| found != Divergence::LeaderLostRecords)
         {
-            // Nothing shows whether an empty log that is ahead has the same history.
-            let is_unclear = log.start == log.end && self.is_behind(log);
+            // Only an electable replica can show that a later log start comes from a deletion.
+            let is_unclear = self.is_behind(log) && [log.start, self.log_end()].contains(&log.end);
             let has_committed = Some(log.end) >= leader.summary.high_watermark && !is_unclear;
             gate.compared_with(subscriber.broker, has_committed);
             self.changed.notify_all();

@@ -52,9 +52,10 @@ pub(super) fn protects(
     if fork.is_some() {
         return true;
     }
+    // A replica that has lost its first segments also starts later, but it is not electable.
+    let is_newer = log.end > partition.log_end() || is_electable && partition.is_behind(log);
     let must_yield = lost.is_some()
-        || partition.is_behind(log)
-            && must_yield(shard, &image, partition, (follower.broker, is_electable), log);
+        || is_newer && must_yield(shard, &image, partition, (follower.broker, is_electable), log);
     if must_yield && image.is_eligible(follower.broker) {
         shard.logs.disks.overtaken.borrow_mut().insert(partition.key, log.end);
         hand_over(shard, partition, follower);

@@ -277,7 +277,18 @@ fn retention_overtakes_a_follower(seed: u64) {
     scene.brokers.stop([scene.follower]);
     network::set_round_trip(&mut scene.brokers, scene.follower, Duration::from_millis(200));
     scene.brokers.boot(scene.follower);
-    scene.until("offset_out_of_range", Scene::put);
+    let mut booted = scene.brokers.simulation.now();
+    scene.until("offset_out_of_range", |scene| {
+        scene.put();
+        // Retention waits for other brokers at times. A follower that subscribes meanwhile catches
+        // up, and is not overtaken until it has been away again.
+        let has_had_time = scene.brokers.simulation.now() > booted + Duration::from_secs(5);
+        if has_had_time && !has_reached("offset_out_of_range") {
+            scene.brokers.stop([scene.follower]);
+            scene.brokers.boot(scene.follower);
+            booted = scene.brokers.simulation.now();
+        }
+    });
     scene.wait(Duration::from_secs(1));
     scene.assert_served(scene.end - 10..scene.end);
 }

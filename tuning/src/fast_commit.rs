@@ -21,6 +21,8 @@ pub fn fast_commit_refusal(directory: &Path, may_write: bool) -> Option<String> 
     let real = absolute.ancestors().find_map(|ancestor| ancestor.canonicalize().ok())?;
     let mount = mounts::of(&root.text("/proc/self/mounts").ok()?, real.to_str()?)?;
     if may_write && mount.file_system == "ext4" && features(&mount).is_none() {
+        // The first sync after a mount is never a fast commit.
+        sync_a_file(&real);
         sync_a_file(&real);
     }
     is_enabled(&root, &mount).then(|| {
@@ -63,11 +65,15 @@ fn features(mount: &Mount) -> Option<u32> {
     })
 }
 
-/// The kernel counts the syncs that did and did not take a fast commit only if the feature is on.
+/// The kernel counts fast commits, and the reasons that prevented one, only if the feature is on.
+/// The count of `ineligible` commits proves nothing: on older kernels such as Linux 5.10, it has
+/// every sync of a file system without the feature.
 fn has_counted_commits(root: &Root, mount: &Mount) -> bool {
     let real_name = root.real_names(&mount.device).pop();
     let name = real_name.as_deref().or(mount.device.rsplit('/').next()).unwrap_or_default();
     let counters = root.text(&format!("/proc/fs/ext4/{name}/fc_info")).unwrap_or_default();
-    let mut lines = counters.lines().filter_map(|line| line.split_once(' '));
-    lines.any(|(count, what)| ["commits", "ineligible"].contains(&what) && count != "0")
+    counters.lines().any(|line| {
+        let reason = line.split_once("\":\t").map(|(_, count)| count);
+        line.strip_suffix(" commits").or(reason).is_some_and(|count| count != "0")
+    })
 }

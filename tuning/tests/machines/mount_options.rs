@@ -39,12 +39,17 @@ fn discard_gives_way_to_fstrim_and_xfs_needs_a_new_mount_for_that() {
 
 #[test]
 fn fast_commit_is_found_by_its_counters() {
-    for (counters, is_enabled) in
-        [("0 commits\n0 ineligible", false), ("0 commits\n3 ineligible", true)]
+    // Linux 5.10 prints the second row after three syncs without the feature.
+    for (commits, ineligible, renames, is_enabled) in
+        [(0, 0, 0, false), (0, 3, 0, false), (0, 3, 3, true), (2, 1, 0, true)]
     {
+        let counters = format!(
+            "fc stats:\n{commits} commits\n{ineligible} ineligible\nIneligible reasons:\n\
+             \"Cross rename\":\t0\n\"Dir renamed\":\t{renames}\n"
+        );
         let tree = Tree::empty();
         tree.write("/proc/self/mounts", b"/dev/sda1 /var/lib/ringlane ext4 rw 0 0\n");
-        tree.write("/proc/fs/ext4/sda1/fc_info", format!("fc stats:\n{counters}\n").as_bytes());
+        tree.write("/proc/fs/ext4/sda1/fc_info", counters.as_bytes());
         let report = check(&tree.machine(), |knob| knob.name == "file_system").to_string();
         assert_eq!(report.contains("^fast_commit /dev/sda1"), is_enabled, "{report}");
     }
